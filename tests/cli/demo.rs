@@ -2,13 +2,15 @@
 //! `--batch` and `--faults`. The script `.ci/run` covers the demo's default options.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Signal, kill_process};
+use procfs::process::Process;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::process::{Child, ChildStderr, Command};
 
 use crate::cli::cli_runner::run_flashsale;
 use crate::cli::up_command::to_pid;
@@ -140,6 +142,13 @@ fn demo_recovers_from_all_faults() {
     }
 }
 
+/// Returns the running nodes of the demo whose `TMPDIR` is `directory`.
+fn nodes_in(directory: &Path) -> impl Iterator<Item = Process> {
+    let processes = procfs::process::all_processes().expect("read /proc").flatten();
+    let directory = directory.to_str().expect("valid UTF-8");
+    processes.filter(move |it| it.cmdline().is_ok_and(|args| args.concat().contains(directory)))
+}
+
 #[tokio::test]
 async fn interrupted_demo_leaves_no_paused_node_behind() {
     let directory = tempfile::tempdir().expect("create temp dir");
@@ -148,12 +157,8 @@ async fn interrupted_demo_leaves_no_paused_node_behind() {
     command.env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").stdout(Stdio::null()).stderr(Stdio::null());
     let mut demo = command.kill_on_drop(true).spawn().expect("run flashsale");
 
-    let node_states = || {
-        let processes = procfs::process::all_processes().expect("read /proc").flatten();
-        let directory = directory.path().to_str().expect("valid UTF-8");
-        let nodes = processes.filter(|it| it.cmdline().is_ok_and(|args| args.concat().contains(directory)));
-        Vec::from_iter(nodes.filter_map(|node| Some(node.stat().ok()?.state)))
-    };
+    let node_states =
+        || Vec::from_iter(nodes_in(directory.path()).filter_map(|node| Some(node.stat().ok()?.state)));
     cluster::wait_until("a node is paused", Duration::from_secs(60), || async {
         node_states().contains(&'T')
     })
@@ -172,37 +177,93 @@ fn demo_with_portable_platform_code_survives_a_leader_kill() {
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
-    let events = event_kinds(&report);
-    let position =
-        |kind| events.iter().position(|event| *event == kind).unwrap_or_else(|| panic!("{report}"));
-    assert!(
-        ["opening", "fault", "new_leader", "selling_again", "sold_out"].map(position).is_sorted(),
-        "{report}"
-    );
+    // An election that happens by itself adds events between these.
+    let mut events = event_kinds(&report).into_iter();
+    for kind in ["opening", "fault", "new_leader", "selling_again", "sold_out"] {
+        assert!(events.any(|event| event == kind), "{kind}: {report}");
+    }
     assert!(run.stderr.contains("the portable platform implementation"), "{}", run.stderr);
     let misspelled = run_flashsale(&args, &[("FLASHSALE_PLATFORM", "portabel")]);
     misspelled.assert_one_line_error(2, &["FLASHSALE_PLATFORM", "portabel", "`portable`"]);
 }
 
+/// A demo with `--watch`, which has printed its link to the console.
+struct WatchedDemo {
+    process: Child,
+    stderr_lines: Lines<BufReader<ChildStderr>>,
+    /// The test owns it, because a failed assertion kills the demo before the demo can delete its data.
+    directory: tempfile::TempDir,
+    url: String,
+    token: String,
+}
+
+impl WatchedDemo {
+    async fn start(options: &str) -> WatchedDemo {
+        let directory = tempfile::tempdir().expect("create temp dir");
+        let mut command = Command::new(cluster::flashsale_binary());
+        command.args(["demo", "--json"]).args(options.split(' ')).env_clear();
+        command.env("TMPDIR", directory.path()).env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let mut process = command.spawn().expect("run flashsale");
+
+        let mut stderr_lines = BufReader::new(process.stderr.take().expect("stderr is piped")).lines();
+        let link = loop {
+            let line = stderr_lines.next_line().await.expect("valid UTF-8").expect("a link to the console");
+            if let Some(link) = line.strip_prefix("open the console: ") {
+                break link.to_owned();
+            }
+        };
+        let (url, token) = link.split_once("/console#token=").expect("a link that signs in");
+        WatchedDemo { process, stderr_lines, directory, url: url.to_owned(), token: token.to_owned() }
+    }
+
+    async fn stock(&self, http: &reqwest::Client) -> Value {
+        let request = http.get(format!("{}/v1/products/demo-sneaker/stock", self.url));
+        let response = request.bearer_auth(&self.token).send().await.expect("the console's node stays up");
+        serde_json::from_slice(&response.bytes().await.expect("a body")).expect("valid JSON")
+    }
+
+    /// Asserts that the demo passes, and returns its report.
+    async fn finish(mut self) -> Value {
+        let output = self.process.wait_with_output().await.expect("the demo exits");
+        assert!(output.status.success(), "{output:?}: {:?}", self.stderr_lines.next_line().await);
+        serde_json::from_slice(&output.stdout).expect("one JSON object")
+    }
+}
+
+/// The buyers who arrive during a stall are all served at once after it, faster than the demo can find the leader.
+#[tokio::test]
+async fn demo_keeps_units_for_after_the_kill_although_the_nodes_stall() {
+    let demo = WatchedDemo::start("--watch=2s --stock 21 --buyers 105").await;
+    let http = cluster::http_client_builder().build().expect("a client");
+    cluster::wait_until("the sale has begun", Duration::from_secs(60), async || {
+        demo.stock(&http).await["available"].as_u64().is_some_and(|units| units < 21)
+    })
+    .await;
+
+    let nodes = Vec::from_iter(nodes_in(demo.directory.path()).filter_map(|node| Pid::from_raw(node.pid)));
+    assert!(!nodes.is_empty());
+    // On a busy machine, the demo may have killed one already.
+    let signal_all = |signal| {
+        for &node in &nodes {
+            let _ = kill_process(node, signal);
+        }
+    };
+    signal_all(Signal::STOP);
+    cluster::let_time_pass(Duration::from_millis(1_500)).await;
+    signal_all(Signal::CONT);
+
+    let report = demo.finish().await;
+    assert_eq!(json!([report["sold"], report["leader_kills"]]), json!([21, 1]));
+    assert!(report["grants_before_kill"].as_u64() <= Some(14), "{report}");
+    assert!(report["grants_after_kill"].as_u64() >= Some(7), "{report}");
+}
+
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn watch_flag_sells_gradually_and_web_console_survives_a_leader_kill() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
-    command.args(["demo", "--watch=5s", "--stock", "40", "--buyers", "200", "--json"]).env_clear();
-    // The test owns the demo's temporary directory, because a failed assertion kills the demo before the demo
-    // can delete its data.
-    let directory = tempfile::tempdir().expect("create temp dir");
-    command.env("TMPDIR", directory.path()).env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    let mut demo = command.spawn().expect("run flashsale");
-    let mut stderr_lines = BufReader::new(demo.stderr.take().expect("stderr is piped")).lines();
-    let link = loop {
-        let line = stderr_lines.next_line().await.expect("valid UTF-8").expect("a link to the console");
-        if let Some(link) = line.strip_prefix("open the console: ") {
-            break link.to_owned();
-        }
-    };
-    let (url, token) = link.split_once("/console#token=").expect("a link that signs in");
+    let demo = WatchedDemo::start("--watch=5s --stock 40 --buyers 200").await;
+    let WatchedDemo { url, token, .. } = &demo;
     let http = cluster::http_client_builder().build().expect("a client");
     let pause = http.post(format!("{url}/v1/products/demo-sneaker/pause")).header("Idempotency-Key", "k");
     assert_eq!(pause.bearer_auth(token).send().await.expect("a response").status(), 403);
@@ -211,16 +272,11 @@ async fn watch_flag_sells_gradually_and_web_console_survives_a_leader_kill() {
     // The leader is killed when 20 of the 40 units are sold. Stop polling before the last sale, because the
     // demo exits soon after it.
     while sold_counts.last() < Some(&32) {
-        let response =
-            http.get(format!("{url}/v1/products/demo-sneaker/stock")).bearer_auth(token).send().await;
-        let body = response.expect("the console's node stays up").bytes().await.expect("a body");
-        sold_counts.extend(serde_json::from_slice::<Value>(&body).expect("valid JSON")["sold"].as_u64());
+        sold_counts.extend(demo.stock(&http).await["sold"].as_u64());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(sold_counts.len() >= 5, "{sold_counts:?}");
 
-    let output = demo.wait_with_output().await.expect("the demo exits");
-    assert!(output.status.success(), "{output:?}: {:?}", stderr_lines.next_line().await);
-    let report: Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+    let report = demo.finish().await;
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([40, 1, true]));
 }

@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::faults::BuyerRation;
 use super::sale_plan::DemoPlan;
-use crate::loadgen::{ArrivalSchedule, BuyerAttempt, LoadGenerator, LoadProgress, start_reservation};
+use crate::loadgen::{
+    ArrivalSchedule, BuyerAttempt, BuyerRation, LoadGenerator, LoadProgress, start_reservation,
+};
 
 /// Interval between groups of arrivals.
 const TICK_INTERVAL: Duration = Duration::from_millis(1);
@@ -23,8 +24,6 @@ const PEAK_ARRIVALS_PER_SEC: f64 = 60_000.0;
 const BATCHED_PEAK_ARRIVALS_PER_SEC: f64 = 250_000.0;
 /// Duration of the warm-up if the demo does not kill a Raft leader to show a failover.
 const WARM_UP_DURATION: Duration = Duration::from_millis(500);
-/// Maximum duration of the warm-up while it waits for the demo to kill a leader.
-const WARM_UP_DURATION_MAX: Duration = Duration::from_secs(10);
 /// Interval between the arrivals before the last of several faults.
 const TRICKLE_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between checks for available units, once only returning buyers are left.
@@ -41,9 +40,10 @@ pub(super) async fn run_buyers(plan: DemoPlan, ration: &BuyerRation, generator: 
         generator.stats.borrow_mut().started_at = Instant::now();
     }
 
-    let rationed_count = send_rationed_buyers(&plan, ration, generator).await;
+    let rationed_count =
+        if plan.kills_leader { 0 } else { send_rationed_buyers(&plan, ration, generator).await };
     let started_at = Instant::now();
-    let arrived_count = send_new_buyers(&plan, generator, rationed_count, started_at).await;
+    let arrived_count = send_new_buyers(&plan, ration, generator, rationed_count, started_at).await;
     if let Some(rate) = plan.arrivals_per_sec {
         let attempt_count = (plan.buyer_count - arrived_count).into();
         let buyer_numbers = arrived_count.into()..plan.buyer_count.into();
@@ -83,7 +83,7 @@ async fn send_rationed_buyers(plan: &DemoPlan, ration: &BuyerRation, generator: 
         }
 
         generator.progress.arrived_buyers.add(1);
-        if next_buyer < ration.allowed_count() {
+        if ration.try_take() {
             start_reservation(generator, BuyerAttempt::first(next_buyer.into()));
             next_buyer += 1;
         } else {
@@ -98,6 +98,7 @@ async fn send_rationed_buyers(plan: &DemoPlan, ration: &BuyerRation, generator: 
 /// during the warm-up. Otherwise it sends all buyers.
 async fn send_new_buyers(
     plan: &DemoPlan,
+    ration: &BuyerRation,
     generator: &Rc<LoadGenerator>,
     first_buyer: u32,
     started_at: Instant,
@@ -114,7 +115,7 @@ async fn send_new_buyers(
     while next_buyer < plan.buyer_count {
         ticks.tick().await;
         let now = Instant::now();
-        warming_up = warming_up && is_warming_up(plan, generator, started_at);
+        warming_up = warming_up && is_warming_up(plan, ration, generator, started_at);
         // With `--rate`, the warm-up runs only to give the demo time to kill the leader.
         if plan.arrivals_per_sec.is_some() && !(warming_up && plan.kills_leader) {
             break;
@@ -133,7 +134,7 @@ async fn send_new_buyers(
         last_tick = now;
 
         for _ in 0..due_arrivals.min(capacity) {
-            if next_buyer < plan.buyer_count {
+            if next_buyer < plan.buyer_count && ration.try_take() {
                 generator.progress.arrived_buyers.add(1);
                 start_reservation(generator, BuyerAttempt::first(next_buyer.into()));
                 next_buyer += 1;
@@ -145,13 +146,20 @@ async fn send_new_buyers(
 
 /// Returns whether the warm-up continues.
 ///
-/// The warm-up lasts until the demo kills a leader, so that the kill interrupts an active sale. It also ends
-/// after a timeout, or when only a fifth of the stock is available.
-fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
-    let timeout = if plan.kills_leader { WARM_UP_DURATION_MAX } else { WARM_UP_DURATION };
-    let has_enough_stock =
-        generator.progress.available_units(generator.workload.initial_stock) * 5 > i64::from(plan.stock);
-    has_enough_stock && !generator.outage_tracker.has_started() && started_at.elapsed() < timeout
+/// It lasts until the demo has killed the leader. Without that kill, it ends after a fixed time, or when only a fifth of
+/// the stock is available.
+fn is_warming_up(
+    plan: &DemoPlan,
+    ration: &BuyerRation,
+    generator: &LoadGenerator,
+    started_at: Instant,
+) -> bool {
+    if plan.kills_leader {
+        return !ration.lifted.is_cancelled();
+    }
+
+    let available = generator.progress.available_units(generator.workload.initial_stock);
+    available * 5 > i64::from(plan.stock) && started_at.elapsed() < WARM_UP_DURATION
 }
 
 /// Lets buyers who got no unit try again. Sends two such buyers for each available unit.

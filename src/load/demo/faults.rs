@@ -3,7 +3,6 @@
 //! The crowd would buy the stock within a second, so it waits for the last fault. Until then, each fault gets a few
 //! buyers, and others keep the sale busy with holds that they cancel.
 
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use api_model::ClusterStatus;
@@ -15,17 +14,14 @@ use indicatif::ProgressBar;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
-use tokio_util::sync::CancellationToken;
 
 use super::Error;
-use super::leader_kill::{WAIT_TIMEOUT, leader_of_sale, wait_until};
+use super::leader_kill::{PAYMENT_WAIT, WAIT_TIMEOUT, leader_of_sale, wait_for_leader, wait_until};
 use super::sale_plan::DemoPlan;
 use super::watch_pace::WatchPace;
-use crate::loadgen::{EventKind, LoadProgress, TimelineRecorder};
+use crate::loadgen::{BuyerRation, EventKind, Evidence, LoadProgress, TimelineRecorder};
 
 pub(super) const FAULTS_MAX: usize = 20;
-/// How long a fault waits for a payment to interrupt. A small stock leaves some faults without a buyer.
-const PAYMENT_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Step {
@@ -57,24 +53,6 @@ pub(super) fn plan_steps(lists: &[String], seed: u64) -> Result<Vec<Step>, Error
     Ok(faults.into_iter().map(step).collect())
 }
 
-/// Tells the load generator's thread how many buyers may arrive.
-#[derive(Debug, Default)]
-pub(super) struct BuyerRation {
-    allowed_count: AtomicU32,
-    /// Cancelled once all the others may arrive.
-    pub(super) lifted: CancellationToken,
-}
-
-impl BuyerRation {
-    pub(super) fn allowed_count(&self) -> u32 {
-        self.allowed_count.load(Ordering::Relaxed)
-    }
-
-    fn raise(&self, count: u32) {
-        self.allowed_count.fetch_add(count, Ordering::Relaxed);
-    }
-}
-
 pub(super) struct FaultRunner<'a> {
     pub(super) plan: &'a DemoPlan,
     pub(super) cluster: &'a mut LocalCluster,
@@ -86,51 +64,48 @@ pub(super) struct FaultRunner<'a> {
 }
 
 impl FaultRunner<'_> {
-    /// Stops at the first fault that the cluster does not recover from, and returns what went wrong.
-    pub(super) async fn run(mut self, steps: &[Step]) -> Result<Option<String>, Error> {
+    /// Stops at the first fault that the cluster does not recover from. Returns the evidence of recovery.
+    pub(super) async fn run(mut self, steps: &[Step]) -> Result<Evidence, Error> {
         let _lift_on_failure = self.ration.lifted.clone().drop_guard();
         // Half of a fault's buyers come before it, and half during it. A third of the stock is left for the crowd.
         let half_ration = self.plan.stock / 3 / u32::try_from(steps.len()).unwrap_or(u32::MAX);
 
         for (index, step) in steps.iter().enumerate() {
-            let leader = match self.wait_for_leader_other_than(None).await {
-                Ok(leader) => leader,
-                Err(reason) => return Ok(Some(reason)),
-            };
             self.ration.raise(half_ration);
             wait_until(PAYMENT_WAIT, || self.progress.units_in_payment.get() > 0).await;
 
+            let Some(leader) = wait_for_leader(&self.cluster.api_client()?, None).await? else {
+                return Ok(Evidence::not_checked(format!("fault {} found no leader to hit", index + 1)));
+            };
             let description = step.fault.describe(leader);
             let note = format!("fault {} of {}: {description}", index + 1, steps.len());
             self.bar.suspend(|| output::print_note(note));
             self.timeline.record(EventKind::Fault, Some(leader), description.clone());
             self.cluster.inject(step.fault, leader).await?;
+            let granted = self.progress.granted_holds.get();
             self.ration.raise(half_ration);
             if index + 1 == steps.len() {
                 self.ration.lifted.cancel();
             }
 
-            let resumed = self.wait_for_sales(leader).await;
+            let resumed = self.wait_for_sales(leader, granted).await;
             tokio::time::sleep(step.duration + self.plan.watch_delay(WatchPace::leader_downtime)).await;
             let healed = self.undo(leader).await?;
             if let Err(reason) = resumed.and(healed) {
-                return Ok(Some(format!("{description}, and then {reason}")));
+                return Ok(Evidence::new(String::new(), vec![format!("{description}, and then {reason}")]));
             }
         }
-        Ok(None)
+        let text = "the sale went on during each fault, and all nodes healed after it";
+        Ok(Evidence::new(text.to_owned(), Vec::new()))
     }
 
-    async fn wait_for_leader_other_than(&mut self, node: Option<u64>) -> Result<u64, String> {
+    /// Waits until another node leads, and more holds than `granted` have been granted.
+    async fn wait_for_sales(&mut self, failed_node: u64, granted: i64) -> Result<(), String> {
         let other_leader = |status: &ClusterStatus| {
             let (_, leader) = leader_of_sale(status);
-            leader.filter(|&leader| Some(leader) != node).ok_or_else(|| "no node took over".to_owned())
+            leader.filter(|&leader| leader != failed_node).ok_or_else(|| "no node took over".to_owned())
         };
-        self.watch.wait_for(WAIT_TIMEOUT, other_leader).await
-    }
-
-    async fn wait_for_sales(&mut self, failed_node: u64) -> Result<(), String> {
-        let granted = self.progress.granted_holds.get();
-        self.wait_for_leader_other_than(Some(failed_node)).await?;
+        self.watch.wait_for(WAIT_TIMEOUT, other_leader).await?;
 
         let has_resumed = wait_until(WAIT_TIMEOUT, || self.progress.granted_holds.get() > granted).await;
         has_resumed.then_some(()).ok_or_else(|| "no hold was granted".to_owned())

@@ -6,50 +6,55 @@ use api_model::ClusterStatus;
 use cli::admin_client::{ApiClient, ApiRequest};
 use cli::up::{Fault, LocalCluster};
 use engine::{ProductId, ShardId};
+use futures_util::future::join;
 
 use super::Error;
 use super::sale_plan::{AccessMode, DemoPlan};
 use super::watch_pace::WatchPace;
-use crate::loadgen::{EventKind, LeaderOutageTracker, LoadProgress, TimelineRecorder};
+use crate::loadgen::{BuyerRation, EventKind, LeaderOutageTracker, LoadProgress, TimelineRecorder};
 
 const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between requests for the leader's id.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of each wait. If the demo is slowed down for viewers, the sale's duration is added.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the first buyers get to reserve their part of the stock. A large stock would take longer.
+const WARM_UP_DURATION_MAX: Duration = Duration::from_secs(10);
+/// How long a fault waits for a payment to interrupt. A small stock leaves some faults without one.
+pub(super) const PAYMENT_WAIT: Duration = Duration::from_secs(1);
 
-/// Kills the leader while units are available, holds are active and payments are in progress. Restarts the
+/// Kills the leader while holds are active and payments are in progress, and then lifts `ration`. Restarts the
 /// node once the new leader has responded. `spared_node` serves the web console, so it is never killed.
 ///
-/// Returns the killed node's id, or `None` if `plan` has no kill or the conditions were never met.
+/// Returns the killed node's id, or `None` if no hold was granted or no node led in time.
 pub(super) async fn kill_and_restart(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
     progress: &LoadProgress,
+    ration: &BuyerRation,
     outage_tracker: &LeaderOutageTracker,
     timeline: &TimelineRecorder,
     spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
+    let _lift_on_failure = ration.lifted.clone().drop_guard();
     let api = cluster.api_client()?;
     let timeout = WAIT_TIMEOUT + plan.watch_delay(WatchPace::duration);
 
-    // At full speed, look up the leader early, because the right moment for the kill can pass during the
-    // lookup. In a slowed-down demo, look it up just before the kill, because an early result could be stale
-    // by then.
-    let is_time_to_find_leader = || {
-        if plan.watch_pace.is_some() { should_kill(plan, progress) } else { progress.granted_holds.get() > 0 }
-    };
-    if !plan.kills_leader || !wait_until(timeout, is_time_to_find_leader).await {
+    if !wait_until(timeout, || progress.granted_holds.get() > 0).await {
         return Ok(None);
     }
-    let Some(leader) = wait_for_leader(&api, spared_node).await? else { return Ok(None) };
-    if !wait_until(timeout, || should_kill(plan, progress)).await {
-        return Ok(None);
-    }
+    let warm_up = WARM_UP_DURATION_MAX + plan.watch_delay(WatchPace::duration);
+    wait_until(warm_up, || progress.granted_holds.get() >= holds_before_kill(plan)).await;
+    let payment_wait = PAYMENT_WAIT + plan.watch_delay(WatchPace::think_time_max);
+    wait_until(payment_wait, || progress.units_in_payment.get() > 0).await;
 
+    // An election can happen by itself at any time, so nothing may wait between this lookup and the kill.
+    let Some(leader) = wait_for_leader(&api, spared_node).await? else { return Ok(None) };
     timeline.record(EventKind::Fault, Some(leader), Fault::Kill.describe(leader));
     outage_tracker.record_kill();
-    cluster.inject(Fault::Kill, leader).await?;
+    // The crowd starts after the signal but before the exit, so that its latencies include the whole outage.
+    let (killed, ()) = join(cluster.inject(Fault::Kill, leader), async { ration.lifted.cancel() }).await;
+    killed?;
     outage_tracker.record_exit();
 
     wait_until(timeout, || outage_tracker.is_over()).await;
@@ -60,26 +65,20 @@ pub(super) async fn kill_and_restart(
     Ok(Some(leader))
 }
 
-/// Returns whether the sale has reached the moment to kill the leader.
-///
-/// At full speed without a queue or draw, a third of the stock must have been reserved, more than a fifth
-/// must be available, and some but not all holds must be in payment. If a busy machine has missed that moment,
-/// any unpaid hold will do, because its units can still be granted again. In a slowed-down demo without a draw,
-/// half of the stock must have been reserved.
-fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
-    if plan.watch_pace.is_some() && plan.access_mode != Some(AccessMode::Draw) {
-        return progress.granted_holds.get() * 2 >= i64::from(plan.stock);
-    }
-    // With a queue or a draw, wait only for a payment in progress. Both create many holds at once, so polling
-    // could miss the stock levels that the code below requires.
-    if plan.access_mode.is_some() {
-        return progress.units_in_payment.get() > 0;
-    }
+/// Returns how many buyers may go for a unit before the kill. Each takes one, so a third of the stock is left.
+pub(super) fn buyers_before_kill(plan: &DemoPlan) -> u32 {
+    plan.stock * 2 / 3
+}
+
+/// Returns how many holds the kill waits for. It is less than [`buyers_before_kill`], so that buyers are still arriving.
+fn holds_before_kill(plan: &DemoPlan) -> i64 {
     let stock = i64::from(plan.stock);
-    let granted = progress.granted_holds.get();
-    let paying = progress.units_in_payment.get();
-    let has_missed_moment = progress.available_units(plan.stock.into()) * 5 <= stock;
-    granted * 3 >= stock && progress.held_units.get() > paying && (paying > 0 || has_missed_moment)
+    match (plan.access_mode, plan.watch_pace) {
+        // These grant many holds at once.
+        (Some(AccessMode::Draw), _) | (Some(AccessMode::Queue), None) => 1,
+        (_, Some(_)) => stock / 2,
+        (None, None) => stock / 3,
+    }
 }
 
 /// Returns whether `condition` held within `timeout`.
@@ -96,7 +95,7 @@ pub(super) async fn wait_until(timeout: Duration, condition: impl Fn() -> bool) 
 
 /// Waits for a leader other than `spared_node`. The spared node leads only temporarily, because the cluster
 /// moves leadership back to the shard's preferred leader, which is another node.
-async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
+pub(super) async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
     let start = Instant::now();
     while start.elapsed() < WAIT_TIMEOUT {
         match find_leader(api).await? {

@@ -4,6 +4,7 @@
 //! time, the cluster must publish a commitment: a hash of the draw's entries and of the stock.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_model::DrawJson;
@@ -18,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::Error;
 use super::sale_plan::{AccessMode, DemoPlan};
 use super::watch_pace::WatchPace;
-use crate::loadgen::{self, BuyerAttempt, LoadGenerator, QueueOrDrawBuyer};
+use crate::loadgen::{self, BuyerAttempt, BuyerRation, LoadGenerator, QueueOrDrawBuyer};
 
 /// Interval between the reservation requests of buyers who ignore the queue or draw.
 const BYPASS_ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
@@ -64,12 +65,13 @@ pub(super) async fn run_buyers(
     plan: DemoPlan,
     mode: AccessMode,
     api: &ApiClient,
+    ration: &Arc<BuyerRation>,
     generator: &Rc<LoadGenerator>,
 ) {
     let draw_done = CancellationToken::new();
     let mut buyers = JoinSet::new();
     for number in 0..plan.buyer_count {
-        let buyer = QueueOrDrawBuyer::new(generator, BuyerAttempt::first(number.into()));
+        let buyer = QueueOrDrawBuyer::new(generator, ration, BuyerAttempt::first(number.into()));
         let delay = plan.watch_delay(WatchPace::join_period) * number / plan.buyer_count;
         let draw_done = draw_done.clone();
         buyers.spawn_local(async move {

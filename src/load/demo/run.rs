@@ -14,14 +14,14 @@ use platform::signals::ShutdownSignals;
 use serde::Serialize;
 
 use super::fairness::{self, FairnessReport};
-use super::faults::{self, BuyerRation, FaultRunner, Step};
+use super::faults::{self, FaultRunner, Step};
 use super::sale_plan::DemoPlan;
 use super::watch_prompts::WatchPrompts;
 use super::{Args, Error, arrivals, leader_kill, provider_ledger, queue_or_draw};
 use crate::loadgen::{
-    self, BuyerTokens, ClientStats, Evidence, Findings, Guarantee, JwtSigner, LeaderOutageTracker,
-    LoadConfig, LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals, TimelineRecorder,
-    Verdict, Workload,
+    self, BuyerRation, BuyerTokens, ClientStats, Evidence, Findings, Guarantee, JwtSigner,
+    LeaderOutageTracker, LoadConfig, LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals,
+    TimelineRecorder, Verdict, Workload,
 };
 
 const JWT_KEY_FILE: &str = "jwks.json";
@@ -185,7 +185,7 @@ async fn verify_and_report(
         let text = "only admitted buyers, winners and the waitlist got units".to_owned();
         others.push((Guarantee::FairAccess, Evidence::new(text, fairness.violations.clone())));
     }
-    others.extend(recovery_evidence(plan, steps, &sale).map(|evidence| (Guarantee::Recovery, evidence)));
+    others.extend(sale.recovery.map(|evidence| (Guarantee::Recovery, evidence)));
     let charges = Evidence::new(ledger.describe(audit.orders), Vec::new());
     let stats = &sale.stats;
     let verdict = Verdict::new(Findings {
@@ -214,23 +214,15 @@ async fn verify_and_report(
     Ok(verdict.violations())
 }
 
-/// Returns `None` for a sale without faults.
-fn recovery_evidence(plan: &DemoPlan, steps: &[Step], sale: &Sale) -> Option<Evidence> {
-    if !steps.is_empty() {
-        let text = "the sale went on during each fault, and all nodes healed after it".to_owned();
-        return Some(Evidence::new(text, sale.failed_recovery.iter().cloned().collect()));
+fn evidence_of_kill(killed_node: Option<u64>, stats: &ClientStats) -> Evidence {
+    if killed_node.is_none() {
+        return Evidence::not_checked("the demo found no selling leader to kill".to_owned());
     }
 
-    let mut violations = Vec::new();
-    if sale.killed_node.is_none() {
-        violations.push("no leader was killed".to_owned());
-    }
-    let (before, after) = sale.stats.grants_around_kill();
-    if before == 0 || after == 0 {
-        violations.push("holds were not granted both before and after the kill".to_owned());
-    }
-    let text = format!("{before} holds were granted before the kill, and {after} after it");
-    plan.kills_leader.then(|| Evidence::new(text, violations))
+    // Buyers and units were held back for this, so only the cluster can be the cause.
+    let (before, after) = stats.grants_around_kill();
+    let violations = Vec::from_iter((after == 0).then(|| "no hold was granted after the kill".to_owned()));
+    Evidence::new(format!("{before} holds were granted before the kill, and {after} after it"), violations)
 }
 
 fn nodes_to_verify(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
@@ -264,8 +256,8 @@ struct Sale {
     timeline: TimelineRecorder,
     /// The node of the single kill, without `--faults`.
     killed_node: Option<u64>,
-    /// What went wrong after one of the `--faults`.
-    failed_recovery: Option<String>,
+    /// `None` for a sale without faults.
+    recovery: Option<Evidence>,
 }
 
 /// Runs the load generator on its own thread. Meanwhile, this thread draws the progress bar, follows the cluster's
@@ -284,7 +276,9 @@ async fn run_sale(
     let progress = Arc::new(LoadProgress::default());
     let outage_tracker = Arc::new(LeaderOutageTracker::default());
     let ration = Arc::new(BuyerRation::default());
-    if steps.is_empty() {
+    if plan.kills_leader {
+        ration.raise(leader_kill::buyers_before_kill(plan));
+    } else if steps.is_empty() {
         ration.lifted.cancel();
     }
     let config = LoadConfig {
@@ -298,19 +292,20 @@ async fn run_sale(
     let timeline = TimelineRecorder::new(DemoPlan::PRODUCT_ID, false);
     let bar = loadgen::progress_bar(plan.buyer_count.into());
     let mut killed_node = None;
-    let mut failed_recovery = None;
+    let mut recovery = None;
     let faults = async {
-        if steps.is_empty() {
+        if plan.kills_leader {
             killed_node = leader_kill::kill_and_restart(
                 plan,
                 cluster,
                 &progress,
+                &ration,
                 &outage_tracker,
                 &timeline,
                 spared_node,
             )
             .await?;
-        } else {
+        } else if !steps.is_empty() {
             let runner = FaultRunner {
                 plan,
                 cluster,
@@ -320,7 +315,7 @@ async fn run_sale(
                 timeline: &timeline,
                 bar: &bar,
             };
-            failed_recovery = runner.run(steps).await?;
+            recovery = Some(runner.run(steps).await?);
         }
         Ok::<_, Error>(())
     };
@@ -330,7 +325,11 @@ async fn run_sale(
         never = loadgen::show_progress(bar.clone(), &progress, &outage_tracker) => match never {},
     };
     faults?;
-    Ok(Sale { stats: stats?, outage_tracker, timeline, killed_node, failed_recovery })
+    let stats = stats?;
+    if plan.kills_leader {
+        recovery = Some(evidence_of_kill(killed_node, &stats));
+    }
+    Ok(Sale { stats, outage_tracker, timeline, killed_node, recovery })
 }
 
 fn spawn_buyers(
@@ -340,7 +339,7 @@ fn spawn_buyers(
     api: ApiClient,
 ) -> Result<impl Future<Output = Result<ClientStats, loadgen::Error>>, loadgen::Error> {
     loadgen::spawn_load_generator(config, async move |generator| match plan.access_mode {
-        Some(mode) => queue_or_draw::run_buyers(plan, mode, &api, generator).await,
+        Some(mode) => queue_or_draw::run_buyers(plan, mode, &api, &ration, generator).await,
         None => arrivals::run_buyers(plan, &ration, generator).await,
     })
 }

@@ -59,8 +59,8 @@ probability = 0.05
 /// HTTP. The arrival rate ramps up to what the machine can handle. Some buyers abandon their hold, some
 /// cancel it, and the rest pay by card at a payment provider simulator that injects occasional faults. Buyers
 /// with a declined card try another. Requests with an unknown outcome are retried with the same idempotency
-/// key. While units are available, holds are active and payments are in progress, the leader of the product's
-/// shard is killed with SIGKILL and restarted.
+/// key. While holds are active and payments are in progress, the leader of the product's shard is killed with
+/// SIGKILL and restarted. A third of the stock is held back until then.
 ///
 /// The report ends with a timeline, the evidence for each guarantee, and PASS or FAIL. It is PASS, with exit
 /// status 0, only if exactly the stock was sold, no acknowledged write is lost, each order was charged once,

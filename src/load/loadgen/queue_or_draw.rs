@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_model::request::DrawEntryBody;
@@ -11,6 +12,7 @@ use tokio::time::timeout;
 
 use super::buyer::BuyerAttempt;
 use super::generator::LoadGenerator;
+use super::ration::BuyerRation;
 use super::reservation;
 
 /// The shortest interval at which a buyer polls a waitlist entry or a draw entry.
@@ -48,14 +50,20 @@ pub(crate) struct EntrantRecord {
 /// The `buy_via_*` methods return `Some` only if the draw or the waitlist reserved units for the buyer.
 pub(crate) struct QueueOrDrawBuyer {
     generator: Rc<LoadGenerator>,
+    ration: Arc<BuyerRation>,
     attempt: BuyerAttempt,
     id: String,
 }
 
 impl QueueOrDrawBuyer {
-    pub(crate) fn new(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> QueueOrDrawBuyer {
+    pub(crate) fn new(
+        generator: &Rc<LoadGenerator>,
+        ration: &Arc<BuyerRation>,
+        attempt: BuyerAttempt,
+    ) -> QueueOrDrawBuyer {
         QueueOrDrawBuyer {
             generator: Rc::clone(generator),
+            ration: Arc::clone(ration),
             attempt,
             id: attempt.buyer_id(&generator.workload),
         }
@@ -77,6 +85,7 @@ impl QueueOrDrawBuyer {
         (place.status == EntryWord::Admitted)
             .then(|| self.update_entrant_record(|buyer| buyer.was_admitted_or_won = true))?;
 
+        self.ration.take().await;
         loop {
             let response = reservation::reserve(&self.generator, self.attempt).await?;
             (response.str_field("code") == Some("sold_out")).then_some(())?;
@@ -114,6 +123,7 @@ impl QueueOrDrawBuyer {
             self.attempt.has_valid_card = !winner_count.is_multiple_of(WINNERS_PER_INVALID_CARD);
             *winner_count += 1;
         }
+        self.ration.take().await;
         reservation::start_checkout(&self.generator, self.attempt, &entry.reservation_id?);
         Some(())
     }
@@ -126,6 +136,7 @@ impl QueueOrDrawBuyer {
             let entry: WaitlistEntryJson = self.poll(&self.waitlist_path()).await?;
             if let Some(reservation) = entry.reservation_id {
                 self.update_entrant_record(|buyer| buyer.has_waitlist_reservation = true);
+                self.ration.take().await;
                 reservation::start_checkout(&self.generator, self.attempt, &reservation);
                 return Some(());
             }
