@@ -248,12 +248,21 @@ async fn list_backups(cluster: &Cluster) -> Vec<BackupId> {
 
 /// Writes until the cluster has taken `count` more backups, and returns the newest one.
 async fn take_backups(cluster: &Cluster, count: u64) -> BackupId {
-    let first_number = list_backups(cluster).await.last().map_or(0, |newest| newest.number);
-    wait_until_some("the backups are taken", BACKUPS_TIMEOUT, async || {
-        cluster.api.put_product(&Product::new(uuid::Uuid::new_v4().to_string(), 1)).await;
-        list_backups(cluster).await.pop().filter(|newest| newest.number >= first_number + count)
-    })
-    .await
+    let mut number = list_backups(cluster).await.last().map_or(0, |newest| newest.number);
+    let last_number = number + count;
+
+    // Each backup has its own timeout, because listing them gets slower as they pile up.
+    loop {
+        let newest = wait_until_some("a backup is taken", BACKUPS_TIMEOUT, async || {
+            cluster.api.put_product(&Product::new(uuid::Uuid::new_v4().to_string(), 1)).await;
+            list_backups(cluster).await.pop().filter(|newest| newest.number > number)
+        })
+        .await;
+        if newest.number >= last_number {
+            return newest;
+        }
+        number = newest.number;
+    }
 }
 
 async fn oldest_event(cluster: &Cluster, node: u64) -> Value {

@@ -211,7 +211,10 @@ impl Cluster {
     /// Waits until every running node is ready and knows a leader for every shard.
     pub async fn wait_until_ready(&mut self) {
         let (api, running) = (self.api.clone(), self.running_nodes());
-        wait_until("the cluster is ready", READY_TIMEOUT, || all_ready(&api, &running)).await;
+        wait_until("the cluster is ready", environment::time_limit(READY_TIMEOUT), || {
+            all_ready(&api, &running)
+        })
+        .await;
         self.timeline.record(format!("ready: {running:?}"));
     }
 

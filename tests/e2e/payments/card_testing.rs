@@ -25,7 +25,8 @@ async fn declines_count_on_every_node_even_after_the_one_that_took_them_is_kille
         let buyer = format!("eve-{number}");
         let hold = client.reserve(&buyer, PRODUCT_ID).await;
         let response = cluster.api.call(node, &pay_request(&hold, &buyer, "pay", card)).await;
-        assert_eq!(response.status, 202, "{response:?}");
+        // The retry after a timeout is refused if the first try was declined meanwhile. The ledger shows that try below.
+        assert!(response.status == 202 || response.body["policy"] == "declines", "{response:?}");
     }
 
     // The hold is another buyer's, so this request starts no payment while it is not limited.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use cluster::{
     ADMIN_TOKEN, ApiRequest, BackgroundTask, CliOutput, Cluster, ClusterClient, ClusterSettings, NODE_IDS,
     Product, ReservationRequest, RunningCommand, SERVICE_TOKEN, flashsale_binary, let_time_pass, wait_until,
+    wait_until_some,
 };
 use toml::{Table, Value};
 
@@ -63,10 +64,20 @@ impl Servers {
     }
 
     async fn flashsale(&self, server: u64, line: &str) -> CliOutput {
-        let mut command = self.cluster.command(flashsale_binary(), &[]);
-        command.current_dir(self.dir(server)).envs(self.env.clone()).args(line.split_whitespace().skip(1));
+        // A node listens before it answers its peers, and a refused join has no effect.
+        let output = wait_until_some("the new nodes answer their peers", TIMEOUT, async || {
+            let mut command = self.cluster.command(flashsale_binary(), &[]);
+            command
+                .current_dir(self.dir(server))
+                .envs(self.env.clone())
+                .args(line.split_whitespace().skip(1));
 
-        let output = RunningCommand::spawn(&mut command).wait().await;
+            let output = RunningCommand::spawn(&mut command).wait().await;
+            let is_too_early =
+                output.stderr.contains("cannot join") && output.stderr.contains("is unreachable");
+            (!is_too_early).then_some(output)
+        })
+        .await;
         assert_eq!(output.status, 0, "`{line}` on server {server}: {output:?}");
         output
     }
