@@ -202,7 +202,8 @@ async fn verify_data_directories(release: Release) {
     wait_for_state_machine_upgrade(&cluster).await;
     take_snapshots(&cluster, &[1, 3]).await;
     cluster.kill(&NODE_IDS);
-    start_at_recorded_time(release, &mut cluster, Duration::from_secs(600)).await;
+    // The open sign-in lasts 15 minutes from the start of the recording, and must outlast the replays.
+    start_at_recorded_time(release, &mut cluster, Duration::from_secs(300)).await;
     verify_recorded_responses(release, &cluster, "nodes-responses.jsonl").await;
     if release.rules >= 4 {
         Credentials::read(release).verify(&cluster).await;

@@ -1,6 +1,7 @@
 //! The part of the sample sale that needs rules 2: edits, returns, disputes, lanes, queues, waitlists, draws
 //! and the archive.
 
+use std::cell::Cell;
 use std::time::{Duration, SystemTime};
 
 use cluster::invariants::check_cluster_state;
@@ -44,8 +45,10 @@ impl SaleRecorder<'_> {
         let (group, _) = self.put_group(name, json!({"stock": 1})).await;
         let enter = ApiRequest::post(format!("/v1/groups/{group}/draw/entries"))
             .body(json!({"product_id": format!("{group}.item")}));
-        // On a busy machine, the draw can close too early. A new one then replaces it.
+        // On a busy machine, the draw can close too early. A longer one then replaces it.
+        let next_duration = Cell::new(duration);
         wait_until("every buyer has entered the draw", TIMEOUT, || async {
+            let duration = next_duration.replace(next_duration.get() + duration);
             let closes_at = humantime::format_rfc3339_millis(SystemTime::now() + duration).to_string();
             let draw =
                 json!({"mode": "draw", "closes_at": closes_at, "draw_delay_seconds": 600, "force": true});
