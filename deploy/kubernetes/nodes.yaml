@@ -65,7 +65,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: node
-          image: "flashsale:0.7.0"
+          image: "flashsale:0.8.0-dev"
           imagePullPolicy: IfNotPresent
           command: ["sh", "-ec"]
           args:
