@@ -247,6 +247,18 @@ impl Shard {
         (refunds.restocked_units[index] + promised).saturating_sub(matched)
     }
 
+    /// A return that restocks all its units may correct an earlier match, so the refunded units can still come back.
+    pub(super) fn release_matched_units(&mut self, order_slot: StorageSlot, index: usize, units: u32) {
+        let refunds = self.orders.at(order_slot).line_refunds();
+        let Some(&matched) = refunds.and_then(|it| it.extension.matched_units.get(index)) else { return };
+
+        self.change_order(order_slot, |order| {
+            order.optional.change_history(|history| {
+                history.line_refunds.0.extension.matched_units[index] = matched.saturating_sub(units);
+            });
+        });
+    }
+
     fn refund_views(&self, order: StorageSlot) -> Vec<RefundView> {
         self.refunds.iter_for_order(order, None).map(|slot| self.refund_view(slot)).collect()
     }

@@ -43,6 +43,9 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
         ctx.shard.return_code_use_if_refunded(order_slot);
     }
     ctx.count_line_units(order_slot, index, matched_units, |extension| &mut extension.matched_units);
+    if command.extension.restocks_all {
+        ctx.shard.release_matched_units(order_slot, index, quantity);
+    }
 
     let view = Box::new(ReturnView {
         id: command.id,

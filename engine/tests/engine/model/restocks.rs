@@ -36,6 +36,8 @@ struct Model {
     refunded_with_restock: u32,
     /// The units that a refund has put on sale, and that have not come back.
     awaiting_return: u32,
+    /// The returns that were taken for such units.
+    matched: u32,
 }
 
 impl Model {
@@ -61,10 +63,16 @@ impl Model {
     }
 
     fn return_unit(&mut self, restocks_all: bool) {
+        if restocks_all && self.matched > 0 {
+            self.matched -= 1;
+            self.awaiting_return += 1;
+        }
+
         if restocks_all || self.awaiting_return == 0 {
             self.on_sale += 1;
         } else {
             self.awaiting_return -= 1;
+            self.matched += 1;
         }
     }
 }
