@@ -88,8 +88,7 @@ const SHARED_ALIASES: HeaderAliases = &[
     ("location", "location locationname sourcecode"),
     (
         "bin",
-        "bin binlocation binnumber binno bincode binname binid storagebin shelflocation lagerplatz lagerfach \
-         emplacement ubicacion",
+        "bin binlocation binnumber binno bincode binname binid storagebin shelflocation lagerplatz lagerfach",
     ),
     ("description", "bodyhtml description productdescription beschreibung descripcion"),
     (

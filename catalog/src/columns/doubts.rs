@@ -65,6 +65,15 @@ impl<'a> ColumnMap<'a> {
             let has_known_effect = !options.only_stock || field.is_some();
             let cause =
                 has_known_effect.then(|| self.effect_of_ignoring(candidate, field, sheet, layout)).flatten();
+            let cause = cause.or_else(|| {
+                let may_be_location = options.only_stock
+                    && !harmless::is_harmless(candidate, layout)
+                    && self.differs_between_bins(candidate.cell, sheet);
+                may_be_location.then(|| {
+                    let header = text::abbreviate(&candidate.cell.text);
+                    format!("the column {header:?} differs between the bins of a product, so it may be their location")
+                })
+            });
             let is_doubtful = || {
                 !is_unsupported
                     && !harmless::is_harmless(candidate, layout)
@@ -76,6 +85,18 @@ impl<'a> ColumnMap<'a> {
             }
         }
         doubts
+    }
+
+    /// A count adds up bins, and must not add those of a location from which the user does not sell.
+    fn differs_between_bins(&self, header: &Cell, sheet: &'a Sheet) -> bool {
+        let mut first_values = HashMap::new();
+        self.headers.contains_key("bin")
+            && sheet.rows.iter().any(|row| {
+                let Some(cell) = row.cell(header.column) else { return false };
+                let product = ["sku", "id", "location"].map(|field| self.text(row, field));
+                product[..2] != [None, None]
+                    && *first_values.entry(product).or_insert(&cell.text) != &cell.text
+            })
     }
 
     /// Returns what leaving out a column with a known header would change. `field` is the one that the header names.

@@ -351,7 +351,12 @@ impl<'a> Planner<'a> {
         }
         let Some(units) = parsed.stock.filter(|_| self.options.sets_stock()) else { return Ok(None) };
 
-        let count = Count { units, expected_sold: parsed.expected_sold, is_upper_bound: false };
+        let count = Count {
+            units,
+            expected_sold: parsed.expected_sold,
+            has_sold_column: parsed.has_sold_column,
+            is_upper_bound: false,
+        };
         let recount = recount::plan(count, product, self.options)?;
         changes.extend(recount.changes);
         parsed.warnings.extend(recount.warnings);

@@ -17,7 +17,8 @@ const REASON: &str = "catalog import";
 const SHORTFALL: &str = "fewer units exist than are held or sold, so none stay on sale and the rest is a shortfall; \
     add stock, or cancel holds or orders";
 const AMBIGUOUS: &str = "units are sold, and the count does not say whether it includes them, so only those that exist \
-    either way are on sale";
+    either way are available";
+const FILL_IN_SOLD: &str = "fill in the sold units that it leaves out, or 0 if it includes all";
 
 /// What a file says about a product's stock.
 #[derive(Clone, Copy)]
@@ -25,6 +26,8 @@ pub(crate) struct Count {
     /// Negative if more units were given away than exist.
     pub(crate) units: i64,
     pub(crate) expected_sold: Option<u64>,
+    /// Whether the file has a column for it. Some systems leave the cell empty for 0, so no option can stand in for it.
+    pub(crate) has_sold_column: bool,
     /// Whether there may be fewer units, so that the count must not raise the stock.
     pub(crate) is_upper_bound: bool,
 }
@@ -64,7 +67,8 @@ pub(crate) fn plan(
              sells them again when they come back",
             committed - units
         );
-        recount.warnings.push(message::SHORTFALL_WITH_LANES.after(cause));
+        let remedy = if stock.held > 0 { message::HOLDS_WITH_LANES } else { message::ORDERS_WITH_LANES };
+        recount.warnings.push(remedy.after(cause));
         units = committed;
         is_on_hand = false;
     }
@@ -145,9 +149,13 @@ fn read(
             }
             Reading { units: plus_sold(expected_sold.min(sold)), is_on_hand: true }
         }
-        (None, None) if sold > 0 => {
+        (_, None) if sold > 0 && (meaning.is_none() || count.has_sold_column) => {
+            let error = match count.has_sold_column {
+                true => ("expected_sold", format!("{AMBIGUOUS}; {FILL_IN_SOLD}").into()),
+                false => ("stock", message::SOLD_UNITS.after(AMBIGUOUS)),
+            };
             // A count of nothing includes no sold unit.
-            *doubt = (count.units > 0).then(|| ("stock", message::SOLD_UNITS.after(AMBIGUOUS)));
+            *doubt = (count.units > 0).then_some(error);
 
             // The available units are those of the lower reading, and a new shortfall is that of the higher one, so
             // that no buyer loses a hold by a guess.

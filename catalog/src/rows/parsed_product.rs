@@ -45,6 +45,7 @@ pub(crate) struct ParsedProduct {
     pub(crate) stock: Option<i64>,
     /// The sold units that `stock` leaves out.
     pub(crate) expected_sold: Option<u64>,
+    pub(crate) has_sold_column: bool,
     pub(crate) paused: Option<bool>,
     pub(crate) metadata: BTreeMap<String, String>,
     pub(crate) warnings: Vec<Message>,
@@ -149,6 +150,7 @@ impl ParsedProduct {
             currency: record.parse("currency", money::parse_currency)?,
             stock: stock::read(record, &mut warnings)?,
             expected_sold: stock::read_expected_sold(record)?,
+            has_sold_column: record.columns.headers.contains_key("expected_sold"),
             paused: read_paused(record)?
                 .max(read_paused(&record.parent_record())?)
                 .max(record.columns.is_disabled_at_locations(record.row).then_some(true)),

@@ -209,14 +209,36 @@ fn count_that_may_include_sold_units_sells_only_those_that_exist_either_way() {
 #[test]
 fn count_can_say_whether_it_includes_sold_units() {
     let products = [product(0, 0, 5)];
-    for (meaning, expected_sold, available) in
-        [(Some(StockMeaning::Total), "", 3), (Some(StockMeaning::OnHand), "", 8), (None, "2", 5)]
-    {
+    for (meaning, file, available) in [
+        (Some(StockMeaning::Total), "sku,stock\na,8", 3),
+        (Some(StockMeaning::OnHand), "sku,stock\na,8", 8),
+        (None, "sku,stock,expected_sold\na,8,2", 5),
+    ] {
         let options = ParseOptions { stock_meaning: meaning, ..ParseOptions::default() };
-        let plan = try_count(&format!("sku,stock,expected_sold\na,8,{expected_sold}"), options, &products);
-        let plan = plan.expect("a plan");
+        let plan = try_count(file, options, &products).expect("a plan");
         assert_eq!(json!([outcome(&plan, &products[0]), plan["invalid"]]), json!([[available, 0], []]));
     }
+}
+
+#[test]
+fn empty_expected_sold_may_mean_zero() {
+    let products = [product(0, 0, 5)];
+    for meaning in [None, Some(StockMeaning::OnHand)] {
+        let options = ParseOptions { stock_meaning: meaning, ..ParseOptions::default() };
+        let plan = try_count("sku,stock,expected_sold\na,8,", options, &products).expect("a plan");
+        assert_first_invalid_row(&plan, 2, "expected_sold", "fill in");
+        assert_eq!(outcome(&plan, &products[0]), [3, 0]);
+    }
+}
+
+#[test]
+fn bins_are_not_added_while_an_unread_column_may_name_their_location() {
+    let file = "sku,Warehouse,Bin,Item,Qty\na,Main,A1,Tee,5\nb,Main,A2,Cap,1\na,Quarantine,Q1,Tee,50";
+    let products = [product(50, 0, 0)];
+    let error = try_count(file, ParseOptions::default(), &products).expect_err("a doubt").to_string();
+    assert!(error.contains("\"Warehouse\" differs") && !error.contains("Item"), "{error}");
+
+    assert_on_hand(&count(&file.replace("Quarantine", "Main"), &products), 55, 0);
 }
 
 #[test]

@@ -129,15 +129,17 @@ fn a_reimport_never_starts_a_sale() {
 fn catalog_sets_the_stock_on_request() {
     let set_stock = |cells: &str, meaning| {
         let options = ParseOptions { stock_meaning: Some(meaning), ..euro_parse_options() };
-        plan_reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
+        let header = if cells.contains(',') { "sku,stock,expected_sold" } else { "sku,stock" };
+        plan_reimport(&format!("{header}\na,{cells}"), "open", options)
     };
-    assert_eq!(planned_values(&set_stock("5,", StockMeaning::Total), "/adjustment/total"), json!([5]));
+    assert_eq!(planned_values(&set_stock("5", StockMeaning::Total), "/adjustment/total"), json!([5]));
     assert_eq!(
-        planned_values(&set_stock("2,", StockMeaning::OnHand), "/adjustment/expected_sold"),
+        planned_values(&set_stock("2", StockMeaning::OnHand), "/adjustment/expected_sold"),
         json!([3])
     );
-    assert_eq!(planned_values(&set_stock("7,", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
-    assert_warns(&set_stock("4,", StockMeaning::Total), "shortfall");
+    assert_eq!(planned_values(&set_stock("7", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
+    assert_warns(&set_stock("4", StockMeaning::Total), "shortfall");
+    assert_first_invalid_row(&set_stock("20,", StockMeaning::OnHand), 2, "expected_sold", "fill in");
     assert_first_invalid_row(&set_stock("20,1", StockMeaning::Total), 2, "expected_sold", "3 units are sold");
     assert_eq!(planned_values(&set_stock("10,1", StockMeaning::Total), "/action"), json!(["unchanged"]));
 }

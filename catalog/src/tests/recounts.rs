@@ -18,7 +18,8 @@ pub(super) fn product(available: u64, held: u64, sold: u64) -> ProductJson {
 }
 
 fn recount(cells: &str, options: ParseOptions, product: &ProductJson) -> Value {
-    let file = format!("sku,stock,expected_sold\na,{cells}");
+    let header = if cells.contains(',') { "sku,stock,expected_sold" } else { "sku,stock" };
+    let file = format!("{header}\na,{cells}");
     try_plan_import(file, options, std::slice::from_ref(product)).expect("a plan")
 }
 
@@ -32,7 +33,7 @@ pub(super) fn assert_adjustment(plan: &Value, mut expected: Value) {
 
 #[test]
 fn count_below_the_held_units_leaves_a_protected_shortfall() {
-    let plan = recount("3,", on_hand(), &product(6, 4, 0));
+    let plan = recount("3", on_hand(), &product(6, 4, 0));
     assert_on_hand(&plan, 3, 0);
     assert_eq!(
         plan["products"][0]["changes"],
@@ -45,7 +46,7 @@ fn count_below_the_held_units_leaves_a_protected_shortfall() {
     );
     assert_eq!(warned_rows(&plan, "shortfall"), json!([2]));
 
-    let plan = recount("4,", on_hand(), &product(6, 4, 0));
+    let plan = recount("4", on_hand(), &product(6, 4, 0));
     assert_on_hand(&plan, 4, 0);
     assert_eq!(plan["warnings"], json!({}));
 }
@@ -57,10 +58,10 @@ fn count_replaces_an_earlier_shortfall() {
     short.current_stock.payments_protected = true;
     let total = ParseOptions { stock_meaning: Some(StockMeaning::Total), ..on_hand() };
 
-    assert_eq!(recount("3,", on_hand(), &short)["products"][0]["action"], "unchanged");
-    assert_on_hand(&recount("4,", on_hand(), &short), 4, 0);
-    assert_adjustment(&recount("4,", total, &short), json!({"total": 4}));
-    assert_eq!(warned_rows(&recount("4,", on_hand(), &short), "lowers the shortfall"), json!([2]));
+    assert_eq!(recount("3", on_hand(), &short)["products"][0]["action"], "unchanged");
+    assert_on_hand(&recount("4", on_hand(), &short), 4, 0);
+    assert_adjustment(&recount("4", total, &short), json!({"total": 4}));
+    assert_eq!(warned_rows(&recount("4", on_hand(), &short), "lowers the shortfall"), json!([2]));
 }
 
 #[test]
@@ -120,7 +121,7 @@ fn product_with_lanes_loses_its_free_units_and_gets_a_warning() {
     let plan = recount("9,2", on_hand(), &with_lanes);
     assert_eq!(adjustment(&plan), json!({"on_hand": 9, "expected_sold": 2, "reason": "catalog import"}));
 
-    let plan = recount("3,", on_hand(), &with_lanes);
+    let plan = recount("3", on_hand(), &with_lanes);
     assert_eq!(adjustment(&plan), json!({"total": 9, "reason": "catalog import"}));
     assert_eq!(warned_rows(&plan, "1 of those that are held or sold do not exist"), json!([2]));
 }

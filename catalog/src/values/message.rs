@@ -160,9 +160,12 @@ remedies! {
     LOWER_SHORTFALL = "shortfall_lowered",
         "check that the missing units exist",
         "check that the missing units exist";
-    SHORTFALL_WITH_LANES = "shortfall_with_lanes",
-        "pause it with `product pause --cancel-holds`, and count again",
-        "pause it, cancel its holds, and count again";
+    HOLDS_WITH_LANES = "shortfall_with_lanes",
+        "run `product pause --cancel-holds`, count again, and run `product resume`",
+        "pause it, cancel its holds, count again, and resume it";
+    ORDERS_WITH_LANES = "shortfall_with_lanes",
+        "supply them later, or refund them without a restock",
+        "supply them later, or refund them without a restock";
     SHARED_SKU = "sku_in_other_group",
         "if both sell the same units, divide them",
         "if both sell the same units, divide them";

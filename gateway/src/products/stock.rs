@@ -162,11 +162,13 @@ fn warnings(adjustment: &ChangeStock, stock: &Stock) -> Vec<String> {
     let missing =
         adjustment.counted_total(sold).map_or(0, |total| stock.counted_total().saturating_sub(total));
     if missing > 0 {
+        let remedy = match stock.held {
+            0 => "supply them later, or refund them without a restock",
+            _ => "run `flashsale product pause --cancel-holds`, send the count again, and resume the product",
+        };
         warnings.push(format!(
             "the free units are off sale, but {missing} of those that are held or sold do not exist, and a product with \
-             lanes sells them again when they come back; run `flashsale product pause {} --cancel-holds`, and send \
-             the count again",
-            adjustment.product
+             lanes sells them again when they come back; {remedy}"
         ));
     }
     warnings

@@ -72,6 +72,7 @@ pub(super) fn merge_rows<'a>(
             units: rows.iter().map(|(_, count)| count.units).fold(0, stock::add_locations),
             expected_sold: rows.iter().filter_map(|(_, count)| count.expected_sold).max(),
             is_upper_bound: true,
+            ..first
         };
     }
     for (row, (field, message)) in conflicts {
@@ -112,6 +113,7 @@ fn read_row(product: &ProductJson, record: &ProductRecord<'_>, report: &mut Impo
         Ok(stock::read(record, &mut warnings)?.map(|units| Count {
             units,
             expected_sold,
+            has_sold_column: record.columns.headers.contains_key("expected_sold"),
             is_upper_bound: false,
         }))
     };

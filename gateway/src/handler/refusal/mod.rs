@@ -453,7 +453,7 @@ fn stock_committed_problem(held: u64, sold: u64) -> Problem {
         ErrorCode::StockCommitted,
         format!(
             "the stock cannot be reduced below the units already held ({held}) and sold ({sold}); if the units do not \
-             exist, send a count or set `allow_shortfall`"
+             exist, send a count as `total` or `on_hand`"
         ),
     )
     .with_extension(ProblemExtension::StockCommitted { held, sold })
