@@ -98,8 +98,9 @@ async fn find_objection(location: Location, cluster: String, first_step: String)
     Some(format!(
         "it has no data, but {place} has backups of cluster {cluster:?}, so an empty cluster could sell the same units \
          again; mount its volume; if the data is lost, keep all nodes stopped, {first_step}set a new \
-         `cluster.name` and run `flashsale restore --from {place} --backup {cluster} --config FILE`; to start over with an \
-         empty shop, do the same without the restore; see docs/operate/recovery.md#lost-volumes"
+         `cluster.name` and `cluster.bootstrap = false`, and run \
+         `flashsale restore --from {place} --backup {cluster} --config FILE`; to start over with an empty shop, \
+         {first_step}set a new `cluster.name` and start again; see docs/operate/recovery.md#lost-volumes"
     ))
 }
 

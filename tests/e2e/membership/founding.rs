@@ -143,7 +143,7 @@ async fn one_node_without_its_volume_heals_and_three_stop() {
         cluster::wait_until_some("a node stops", TIMEOUT, || std::future::ready(find_stopped(&mut cluster)))
             .await;
     assert_eq!(cluster.node(stopped).wait_for_exit().await.code(), Some(2));
-    assert_eq!(cluster.node(stopped).count_in_log(&format!("node-{stopped} away")), 1);
+    assert_eq!(cluster.node(stopped).count_in_log(&format!("node-{stopped} away")), 2, "in each remedy");
     for node in NODE_IDS {
         assert!(!cluster.api.is_ready(node).await);
     }
