@@ -190,8 +190,8 @@ async fn check_errors(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn webhook_receives_return_events_only_if_its_filter_lists_them() {
-    for (filter, is_delivered) in [("", false), ("product,refund,dispute,return", true)] {
+async fn webhook_receives_return_events_unless_its_filter_leaves_them_out() {
+    for (filter, is_delivered) in [("", true), ("product,refund,dispute", false)] {
         let receiver = WebhookReceiver::start().await;
         let webhook_url = Some(receiver.url.clone());
         let mut cluster = Cluster::prepare(ClusterSettings { webhook_url, ..ClusterSettings::light_load() });

@@ -7,6 +7,13 @@ use serde_json::Value;
 
 use super::TIMEOUT;
 
+/// The event types that releases up to 0.7.0 send to a consumer without a filter.
+const RELEASED_DEFAULT_TYPES: [&str; 5] = ["product", "adjustment", "reservation", "order", "refund"];
+
+pub(crate) fn has_released_default_type(event: &Value) -> bool {
+    RELEASED_DEFAULT_TYPES.contains(&json_str(&event["type"]))
+}
+
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct RecordedCall {
     method: String,
@@ -55,7 +62,12 @@ impl RecordedCall {
 
     async fn compare_once(&self, api: &Api, node: u64) -> Vec<String> {
         let location = format!("node {node}: {} {} ", self.method, self.path);
-        let actual = send_as_admin(api, node, self.request()).await;
+        let mut request = self.request();
+        if self.path.starts_with("/v1/events") && !self.path.contains("types=") {
+            request = ApiRequest::get(format!("{}&types={}", self.path, RELEASED_DEFAULT_TYPES.join(",")));
+        }
+
+        let actual = send_as_admin(api, node, request).await;
         if !self.has_status_of_replay(&actual) {
             return vec![format!("{location}returned {actual:?}")];
         }

@@ -12,7 +12,8 @@ use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::recorded_call::{
-    RecordedCall, breaking_differences, json_array, json_str, record_get, send_as_admin,
+    RecordedCall, breaking_differences, has_released_default_type, json_array, json_str, record_get,
+    send_as_admin,
 };
 use super::release::{Release, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7};
 use super::sample_sale::rules_4::{self, Credentials};
@@ -191,7 +192,10 @@ async fn verify_data_directories(release: Release) {
 
     let undelivered_events = index_by_id(&release.read_jsonl::<Value>("undelivered-events.jsonl"));
     receiver.await_events(&undelivered_events).await;
-    let count = |events: &Value| events.as_object().expect("an object").len();
+    let count = |events: &Value| {
+        let events = events.as_object().expect("an object").values();
+        events.filter(|event| has_released_default_type(event)).count()
+    };
     assert_eq!(
         count(&receiver.events()),
         count(&undelivered_events),

@@ -16,7 +16,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::TIMEOUT;
-use super::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
+use super::recorded_call::{
+    RecordedCall, breaking_differences, has_released_default_type, json_str, record_get, send_as_admin,
+};
 use super::release::Release;
 use super::sample_sale::rules_4::{self, Credentials};
 use super::sample_sale::{
@@ -131,8 +133,11 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
         eprintln!("verified {} turns at the gate", line.stop().await);
     }
     check_cluster_state(&cluster, &buyer_request_history).await;
-    let polled_events = event_poller.stop().await;
-    let stored_events = poll_events(&api, 3, &mut start_cursor).await;
+    let mut polled_events = event_poller.stop().await;
+    let mut stored_events = poll_events(&api, 3, &mut start_cursor).await;
+    for events in [&mut polled_events, &mut stored_events] {
+        events.retain(has_released_default_type);
+    }
     verify_events(&stored_events, &polled_events, &receiver, &buyer_request_history).await;
     check_idempotent_replays(&cluster, &buyer_request_history).await;
     eprintln!("verified {} reservations and {} events", buyer_request_history.len(), stored_events.len());

@@ -42,8 +42,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .parameters([parameters::optional_query_parameter(
             "types",
             EventType::list_schema(),
-            "The event types to return, separated by commas. The default is `product`, `adjustment`, \
-             `reservation`, `order` and `refund`; the other types must be requested.",
+            "The event types to return, separated by commas. The default is all but `withdrawal`, `admission`, \
+             `offer`, `draw_win` and `draw_loss`.",
         )])
         .list_response::<EventJson<'_>>(event_cursor_schema())
         .error_codes(&[ErrorCode::EventsMissed])

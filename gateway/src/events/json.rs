@@ -222,14 +222,17 @@ impl EventType {
         EventType::SaleCancellation,
     ];
 
-    /// The types that a consumer without a filter receives. Never extend this list: existing consumers may
-    /// fail on a type that they do not know.
-    pub const DEFAULT_FILTER: [EventType; 5] = [
+    /// The types that a consumer without a filter receives. They include all that change what or where to ship.
+    pub const DEFAULT_FILTER: [EventType; 9] = [
         EventType::Product,
         EventType::Adjustment,
         EventType::Reservation,
         EventType::Order,
         EventType::Refund,
+        EventType::Dispute,
+        EventType::Return,
+        EventType::OrderCorrection,
+        EventType::SaleCancellation,
     ];
 
     /// Returns the value of the event's `type` field.

@@ -78,7 +78,7 @@ async fn refund_shows_whether_it_came_from_the_api_or_the_provider() {
 }
 
 #[tokio::test]
-async fn dispute_is_shown_on_order_in_audit_and_as_opt_in_event() {
+async fn dispute_is_shown_on_order_in_audit_and_as_event() {
     let fixture = CapturedOrderFixture::new().await;
     let default_events = fixture.fetch_list("/v1/events?limit=100").await;
     for (index, (status, is_open)) in [("needs_response", true), ("won", false)].into_iter().enumerate() {
@@ -96,7 +96,9 @@ async fn dispute_is_shown_on_order_in_audit_and_as_opt_in_event() {
         assert_eq!(payments["alarms"]["disputed"], u64::from(is_open));
         assert_eq!(payments["open_alarms"][0]["alarm"].as_str(), is_open.then_some("disputed"));
     }
-    assert_eq!(fixture.fetch_list("/v1/events?limit=100").await, default_events);
+    let disputes = fixture.fetch_list("/v1/events?types=dispute").await;
+    let expected = [default_events, disputes].map(|list| list.as_array().expect("a list").clone()).concat();
+    assert_eq!(fixture.fetch_list("/v1/events?limit=100").await, json!(expected));
 }
 
 #[tokio::test]

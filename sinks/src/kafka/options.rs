@@ -30,8 +30,7 @@ pub const EVENT_TYPES: [&str; 15] = [
 
 /// The event types that are sent only if a topic is configured for them. They have no default topic, because
 /// a missing topic stops the sink, and an operator who does not expect these events would not create one.
-const OPT_IN_EVENT_TYPES: [&str; 7] =
-    ["admission", "offer", "draw_win", "draw_loss", "withdrawal", "order_correction", "sale_cancellation"];
+const OPT_IN_EVENT_TYPES: [&str; 5] = ["admission", "offer", "draw_win", "draw_loss", "withdrawal"];
 
 /// Kafka's limit on the length of a topic name.
 const TOPIC_CHARS_MAX: usize = 249;
@@ -184,6 +183,8 @@ impl Options {
             _ if !self.topics.is_empty() => self.topics.get(event_type).cloned(),
             _ if OPT_IN_EVENT_TYPES.contains(&event_type) => None,
             INVENTORY_RESERVED => Some(INVENTORY_RESERVED.to_owned()),
+            // Whoever ships the orders must see these, in order with them.
+            "order_correction" | "sale_cancellation" => self.topic("order"),
             _ => Some(format!("flashsale.{event_type}")),
         }
     }
@@ -275,6 +276,10 @@ mod tests {
         assert_eq!(with_topic("order", "shop.orders").topic("order").as_deref(), Some("shop.orders"));
         assert_eq!(with_topic("order", "shop.orders").topic("refund"), None);
         assert_eq!(options("kafka").topic("draw_loss"), None);
+        for event_type in ["order_correction", "sale_cancellation"] {
+            assert_eq!(options("kafka").topic(event_type).as_deref(), Some("flashsale.order"));
+            assert_eq!(with_topic("order", "shop.orders").topic(event_type), None);
+        }
         assert_eq!(with_topic("offer", "shop.offers").topic("offer").as_deref(), Some("shop.offers"));
         assert_eq!(with_topic("order", &"a".repeat(249)).validate(), Ok(()));
         for (event_type, topic) in

@@ -56,11 +56,11 @@ async fn polling_finds_disputes() {
 }
 
 async fn win_and_lose_disputes(detection: ChangeDetection) {
-    let (unfiltered_receiver, opted_in_receiver) =
+    let (unfiltered_receiver, filtered_receiver) =
         (WebhookReceiver::start().await, WebhookReceiver::start().await);
     let settings = ClusterSettings {
         webhook_url: Some(unfiltered_receiver.url.clone()),
-        filtered_webhook_url: Some(opted_in_receiver.url.clone()),
+        filtered_webhook_url: Some(filtered_receiver.url.clone()),
         ..ClusterSettings::with_payment_provider()
     };
     let shop = TestShop::start_with(settings, detection, "").await;
@@ -86,12 +86,8 @@ async fn win_and_lose_disputes(detection: ChangeDetection) {
     let returned = shop.return_units(&lost_order.id, 1).await;
     assert_response(&returned, 201, json!({}));
 
-    assert_eq!(
-        shop.events("").await.len(),
-        events_before.len(),
-        "an unfiltered feed should have no new event"
-    );
-    let opt_in_events = shop.events("&types=dispute,return").await;
+    let listed_events = shop.events("&types=dispute,return").await;
+    assert_eq!(shop.events("").await.len(), events_before.len() + listed_events.len(), "no order repeats");
     for expected in [
         json!({ "type": "dispute", "data": { "id": won_dispute_id, "order_id": won_order.id, "status": "needs_response" } }),
         json!({ "type": "dispute", "data": { "id": won_dispute_id, "status": "won", "open": false } }),
@@ -99,15 +95,13 @@ async fn win_and_lose_disputes(detection: ChangeDetection) {
         json!({ "type": "return", "data": returned.body }),
     ] {
         assert_eq!(
-            opt_in_events.iter().filter(|event| json_contains(event, &expected)).count(),
+            listed_events.iter().filter(|event| json_contains(event, &expected)).count(),
             1,
             "{expected}"
         );
     }
-    opted_in_receiver.assert_receives(&opt_in_events).await;
+    filtered_receiver.assert_receives(&listed_events).await;
 
-    // Check that the unfiltered webhook skipped the dispute and return events. Events arrive in order, so it
-    // is enough to wait for later events. Refund both orders to emit such events.
     let (won_order_refund, lost_order_refund) =
         tokio::join!(shop.refund(&won_order, json!({})), shop.refund(&lost_order, json!({})));
     shop.wait_for(
