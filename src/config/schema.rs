@@ -294,7 +294,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("limits.per_ip", Text, Fixed("10/s burst 20"), EXPECTED_RATE),
     setting("limits.per_buyer", Text, Fixed("5/s burst 10"), EXPECTED_RATE),
     setting("limits.wrong_codes", Text, Fixed("10/h"), EXPECTED_RATE),
-    setting("limits.declines", Text, Fixed("off"), EXPECTED_RATE),
+    setting("limits.declines", Text, Fixed("10/h"), EXPECTED_RATE),
     setting("limits.global", Text, Fixed("off"), EXPECTED_RATE),
     setting("limits.connections_per_ip", Integer, Fixed("256"), "a number from 1 to 1000000"),
     setting("limits.queue_delay", Text, Fixed("500ms"), "a duration from \"10ms\" to \"60s\""),

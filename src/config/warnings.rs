@@ -51,7 +51,6 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
         .chain(audience_warning(config))
         .chain(nodes.iter().filter_map(|node| shared_origin_warning(config, node)))
         .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
-        .chain(card_testing_warning(config))
         .chain(config.event_sinks.iter().filter_map(plain_password_warning))
         .chain(config.template_warnings())
         .chain(replica_warning(config))
@@ -119,14 +118,6 @@ let publishable = account.publishable_key_mode()?;
     });
 
     mismatched_key_warnings.chain(mixed_accounts_warning)
-}
-
-fn card_testing_warning(config: &Config) -> Option<String> {
-    (config.payment.is_some() && config.limits.rate_limits.declines.is_none()).then(|| {
-        "`limits.declines` is off, so one client can test hundreds of stolen cards a minute, for which the provider \
-         may close the account; set it to \"10/h\" (docs/operate/edge.md#card-testing)"
-            .to_owned()
-    })
 }
 
 fn plain_password_warning(sink: &SinkConfig) -> Option<String> {

@@ -67,7 +67,6 @@ fn caddy_runs_as_a_service_passes_addresses_on_and_closes_idle_connections_first
     let env: Vec<_> = secrets.lines().filter_map(|line| line.strip_suffix('\'')?.split_once("='")).collect();
     let config = dir.path().join("cluster.toml");
     let report = run_flashsale(&["config", "check", "--config", path_str(&config)], &env).stdout;
-    assert!(report.lines().any(|line| line.contains("declines") && line.contains("10/h")), "{report}");
     assert!(fs::read_to_string(&config).expect("a file").contains("\nshards = 3\n"));
     let line = report.lines().find(|line| line.contains("idle_timeout")).expect(&report);
     let idle_timeout =

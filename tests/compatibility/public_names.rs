@@ -176,6 +176,8 @@ impl PublicNames {
         let order =
             json_array(&orders["data"]).iter().find(|order| order["buyer_id"] == "keeps").expect("an order");
         cluster.write_other_cluster_config("restored", &NODE_IDS, false);
+        // A single node causes a warning.
+        cluster.write_other_cluster_config("single", &[1], false);
         for (command, args) in [
             ("product put", "cap --name Cap --price 900 --currency usd --stock 50"),
             ("product show", "cap"),
@@ -196,6 +198,7 @@ impl PublicNames {
             ("restore", "--from backup --config restored.toml"),
             ("certs", "--config cluster.toml --out more-certificates"),
             ("config check", "--config cluster.toml"),
+            ("config check", "--config single.toml"),
         ] {
             let output = self.add_command_output(cluster, command, args).await;
             self.0.extend(

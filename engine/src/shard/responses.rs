@@ -167,6 +167,7 @@ impl Shard {
             Query::GatePlace(name, visitor) => self.gate_place(name, visitor).map(ShardResponse::GatePlace),
             Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_register.clone()))),
             Query::Recovery => Some(ShardResponse::Recovery(Box::new(self.recovery.clone()))),
+            Query::UsedKey(key) => self.idempotency.find(&key.hash(hash_key)).map(|_| ShardResponse::Empty),
             Query::ShopId => self.shop_id().map(ShardResponse::ShopId),
             Query::Sale(group) => Some(ShardResponse::Sale(Box::new(self.sale(group)?))),
             Query::ListedSales => Some(ShardResponse::Sales(self.listed_sales())),

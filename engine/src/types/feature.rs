@@ -194,6 +194,8 @@ features! {
     8 => {
         /// A return and a refund with restock are taken to be the same unit, in whichever order they come.
         MatchedReturns,
+        /// A node can ask whether an idempotency key is used, so that its limits need not refuse a retry.
+        UsedKeys,
     }
 }
 

@@ -22,6 +22,12 @@ pub struct ScopedIdempotencyKey {
     pub key: String,
 }
 
+impl ScopedIdempotencyKey {
+    pub(crate) fn hash(&self, hash_key: &[u8; 16]) -> [u8; 16] {
+        hash_scope(hash_key, &self.principal, [&self.route, "", ""], &self.key)
+    }
+}
+
 /// A key whose fingerprint covers `command`, instead of the command that is sent with it. Releases can make different
 /// commands from one request, and a retry is recognized only by the command of the release that stored its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +58,15 @@ impl KeyedAttempt {
         reserve.reservation = reservation;
         reserve.order = order;
     }
+
+    pub fn scoped_key(&self) -> ScopedIdempotencyKey {
+        let (buyer, route) = attempt_scope(&self.command);
+        ScopedIdempotencyKey {
+            principal: buyer.to_owned(),
+            route: route.concat(),
+            key: self.key.0.to_string(),
+        }
+    }
 }
 
 /// An idempotency key in a namespace.
@@ -68,7 +83,7 @@ pub trait KeyScope: Clone {
 
 impl KeyScope for ScopedIdempotencyKey {
     fn scope_hash(&self, hash_key: &[u8; 16], _: &Command) -> [u8; 16] {
-        hash_scope(hash_key, &self.principal, [&self.route, "", ""], &self.key)
+        self.hash(hash_key)
     }
 }
 
@@ -84,17 +99,24 @@ impl KeyScope for KeyForCommand {
 
 impl KeyScope for AttemptKey {
     fn scope_hash(&self, hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
-        let attempt = command.reservation_attempt().expect("only an attempt has an `AttemptKey`");
-        let reserve = attempt.reserve;
-        let is_purchase = attempt.has_payment_params || reserve.order_immediately;
-        let resource = if is_purchase { "/purchases" } else { "/reservations" };
-        let route = if reserve.is_cart() {
-            ["POST /v1/groups/", reserve.product.group(), resource]
-        } else {
-            ["POST /v1/products/", &reserve.product, resource]
-        };
-        hash_scope(hash_key, &reserve.buyer, route, &self.0)
+        let (buyer, route) = attempt_scope(command);
+        hash_scope(hash_key, buyer, route, &self.0)
     }
+}
+
+/// Returns the principal of an attempt's key, and the pieces of its route.
+#[inline(always)]
+fn attempt_scope(command: &Command) -> (&str, [&str; 3]) {
+    let attempt = command.reservation_attempt().expect("only an attempt has an `AttemptKey`");
+    let reserve = attempt.reserve;
+    let is_purchase = attempt.has_payment_params || reserve.order_immediately;
+    let resource = if is_purchase { "/purchases" } else { "/reservations" };
+    let route = if reserve.is_cart() {
+        ["POST /v1/groups/", reserve.product.group(), resource]
+    } else {
+        ["POST /v1/products/", &reserve.product, resource]
+    };
+    (&reserve.buyer, route)
 }
 
 #[inline(always)]

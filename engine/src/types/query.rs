@@ -11,6 +11,7 @@ use super::command::CasRegister;
 use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
 use super::gate::{GatePlace, GateView};
 use super::id::{OrderId, RefundId, ReservationId};
+use super::idempotency::ScopedIdempotencyKey;
 use super::lane::{LaneView, SharedProductState};
 use super::operator::{Activity, ActivityQuery, Revocation, StaffToken};
 use super::quota::QuotaView;
@@ -112,6 +113,8 @@ pub enum Query {
     ShopId,
     /// A page of the groups that have a title, after the given one.
     SaleTitles(Option<GroupId>),
+    /// The response is empty if a result is recorded for the key.
+    UsedKey(Box<ScopedIdempotencyKey>),
 }
 
 impl Query {
@@ -150,6 +153,7 @@ impl Query {
             Query::OrderNote(_) => Feature::OrderNotes.version(),
             Query::ShopId => Feature::ShopIds.version(),
             Query::SaleTitles(_) => Feature::WholeSales.version(),
+            Query::UsedKey(_) => Feature::UsedKeys.version(),
         }
     }
 }

@@ -152,6 +152,23 @@ impl HandlerContext {
         self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission), None)
     }
 
+    /// Returns the first response to a request that repeats an earlier one, and otherwise `limit`, which has refused it.
+    /// A used key lets nothing take effect, so `submission` runs only with one.
+    pub(crate) async fn replay_despite(
+        &self,
+        limit: Problem,
+        (shard, key): (ShardId, ScopedIdempotencyKey),
+        deadline: Instant,
+        submission: impl Future<Output = Result<CommandOutput, Problem>>,
+    ) -> Result<CommandOutput, Problem> {
+        let query = Query::UsedKey(Box::new(key));
+        if !self.has(Feature::UsedKeys, shard) || self.query(shard, query, deadline).await.is_err() {
+            return Err(limit);
+        }
+        // A refusal could tell a guesser what the limit hides.
+        submission.await.or(Err(limit))
+    }
+
     /// Like [`HandlerContext::submit`], with an explicit [`CommandSubmission::date_us`]. A handler that repeats
     /// a refused command must date it after that refusal.
     pub(crate) fn submit_dated(
@@ -429,7 +446,7 @@ impl HandlerContext {
         let is_revocable = self.has(Feature::RevocableStreamTickets, ShardId(0));
         let mut signer = self.stream_ticket_keys.url_signer(time::now(), credential, is_revocable);
         let is_shop = matches!(credential, Credential::ApiToken(_) | Credential::Session(..));
-        signer.hides_fraud_codes = self.decline_tracker.is_some() && !is_shop;
+        signer.hides_fraud_codes = !is_shop;
         signer
     }
 

@@ -3,10 +3,11 @@
 //! A node announces the payments that it starts, and every node reads their outcomes itself. The limit therefore holds
 //! across nodes and outlives any one of them, and a request never waits for a peer.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use engine::view::{PaymentError, PaymentStatus, PaymentView};
-use engine::{Query, ReservationId, ShardResponse};
+use engine::{BuyerId, Query, ReservationId, ShardResponse};
 use futures_util::StreamExt;
 use futures_util::stream::{self, FuturesUnordered};
 use tokio::sync::{Mutex, mpsc};
@@ -33,17 +34,32 @@ pub(crate) struct DeclineTracker {
 }
 
 /// A payment that is being submitted. The request may be dropped at any time, and its payment must count even then.
-struct Submission<'t> {
-    tracker: &'t DeclineTracker,
-    /// `None` once it is known that the request started no payment.
-    payment: Option<StartedPayment>,
+pub(crate) struct Submission<'t> {
+    /// `None` without a limit, and once it is known that the request started no payment.
+    counted: Option<(&'t DeclineTracker, StartedPayment)>,
+}
+
+impl Submission<'_> {
+    /// Takes the result of the command that was to start the payment, and returns it.
+    pub(crate) fn finish(mut self, result: Result<CommandOutput, Problem>) -> Result<CommandOutput, Problem> {
+        let Some((tracker, payment)) = &mut self.counted else { return result };
+        payment.attempt = result.as_ref().ok().and_then(started_attempt);
+        // A client can cause an unknown outcome, by sending its body just before the deadline.
+        let is_unknown = result.as_ref().is_err_and(|problem| problem.code() == ErrorCode::OutcomeUnknown);
+
+        if payment.attempt.is_none() && !is_unknown {
+            tracker.limit.close(&payment.payer, PaymentOutcome::Neutral);
+            self.counted = None;
+        }
+        result
+    }
 }
 
 impl Drop for Submission<'_> {
     fn drop(&mut self) {
-        let Some(payment) = self.payment.take() else { return };
-        if let Err(unsent) = self.tracker.started_sender.try_send(payment) {
-            self.tracker.limit.close(&unsent.into_inner().payer, PaymentOutcome::Declined);
+        let Some((tracker, payment)) = self.counted.take() else { return };
+        if let Err(unsent) = tracker.started_sender.try_send(payment) {
+            tracker.limit.close(&unsent.into_inner().payer, PaymentOutcome::Declined);
         }
     }
 }
@@ -60,27 +76,19 @@ impl DeclineTracker {
 }
 
 impl HandlerContext {
-    /// Runs `submit`, which starts a payment, unless `payer` is at the limit on declines.
-    pub(crate) async fn submit_payment<F: Future<Output = Result<CommandOutput, Problem>>>(
+    /// Counts a payment that is about to be submitted, unless its buyer or address is at the limit on declines.
+    pub(crate) fn open_payment(
         &self,
-        payer: Payer,
-        submit: impl FnOnce() -> F,
-    ) -> Result<CommandOutput, Problem> {
-        let Some(tracker) = &self.decline_tracker else { return submit().await };
-        tracker.limit.try_open(&payer)?;
-        let mut submission = Submission { tracker, payment: Some(StartedPayment { payer, attempt: None }) };
+        buyer: &BuyerId,
+        client_ip: Option<IpAddr>,
+    ) -> Result<Submission<'_>, Problem> {
+        let Some(tracker) = &self.decline_tracker else { return Ok(Submission { counted: None }) };
+        // Operators turn off `limits.per_ip` where the address is that of a proxy or of the shop.
+        let client_ip = client_ip.filter(|_| self.limiter.limits_addresses());
+        let payer = Payer { buyer: buyer.clone(), client_ip };
 
-        let result = submit().await;
-        let attempt = result.as_ref().ok().and_then(started_attempt);
-        // A client can cause an unknown outcome, by sending its body just before the deadline.
-        let is_unknown = result.as_ref().is_err_and(|problem| problem.code() == ErrorCode::OutcomeUnknown);
-        if let Some(payment) = &mut submission.payment {
-            payment.attempt = attempt;
-        }
-        if let Some(unstarted) = submission.payment.take_if(|_| attempt.is_none() && !is_unknown) {
-            tracker.limit.close(&unstarted.payer, PaymentOutcome::Neutral);
-        }
-        result
+        tracker.limit.try_open(&payer)?;
+        Ok(Submission { counted: Some((tracker, StartedPayment { payer, attempt: None })) })
     }
 
     /// Follows the payments that any node starts, until the future is dropped.

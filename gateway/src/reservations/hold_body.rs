@@ -8,6 +8,7 @@ use crate::groups::quotas::check_group_products;
 use crate::http::problem::Problem;
 
 /// The validated fields that reservations and purchases share.
+#[derive(Clone)]
 pub(crate) struct ReservationFields {
     pub(crate) quantity: u32,
     pub(crate) reference: Option<MerchantReference>,

@@ -22,7 +22,6 @@ use crate::handler::responses::{self, json_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::ResponseAudience;
-use crate::http::limits::Payer;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem, ProblemExtension};
 
@@ -101,11 +100,15 @@ async fn pay_reservation(
     let params = payment_params(&context, &request.headers, &buyer, payment_details)?;
     let scoped_key = key.into_scoped(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
     let order = ids::new_order_id(shard);
-    let payer = Payer { buyer: buyer.clone(), client_ip: request.client_ip };
+    let payment = context.open_payment(&buyer, request.client_ip);
     let command = Command::Pay(Box::new(Pay { reservation, buyer: Some(buyer), order, params }));
     let deadline = request.deadline;
-    let output =
-        context.submit_payment(payer, || context.submit(shard, command, Some(scoped_key), deadline)).await?;
+    let key = (shard, scoped_key.clone());
+    let submission = async { context.submit(shard, command, Some(scoped_key), deadline).await };
+    let output = match payment {
+        Ok(payment) => payment.finish(submission.await)?,
+        Err(limit) => context.replay_despite(limit, key, deadline, submission).await?,
+    };
     let reservation = responses::expect_reservation(output.response)?;
     add_reservation_id_to_span(&reservation.id);
     if let Some(response) = out_of_stock_response(&reservation, output.replayed) {

@@ -21,7 +21,6 @@ use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::AttemptCaller;
-use crate::http::limits::Payer;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
 
@@ -112,10 +111,18 @@ async fn submit_purchase<'c>(
         return submit_attempt(context, attempt, key, client_ip, deadline).await;
     }
 
-    let payer = Payer { buyer: attempt.buyer.clone(), client_ip };
     // Boxed so that it does not enlarge the future of every purchase.
-    Box::pin(context.submit_payment(payer, || submit_attempt(context, attempt, key, client_ip, deadline)))
-        .await
+    Box::pin(async move {
+        match context.open_payment(&attempt.buyer, client_ip) {
+            Ok(payment) => payment.finish(submit_attempt(context, attempt, key, client_ip, deadline).await),
+            Err(limit) => {
+                let scoped_key = attempt.scoped_key(&key);
+                let submission = async { submit_attempt(context, attempt, key, client_ip, deadline).await };
+                context.replay_despite(limit, scoped_key, deadline, submission).await
+            }
+        }
+    })
+    .await
 }
 
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no

@@ -13,7 +13,7 @@ use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
 use engine::{
     BuyerId, Command, Feature, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId,
-    ReservationId, ShardId,
+    ReservationId, ScopedIdempotencyKey, ShardId,
 };
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, ready};
@@ -118,6 +118,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
 }
 
 /// A validated request to reserve or purchase units.
+#[derive(Clone)]
 pub(super) struct ReservationAttempt {
     pub(super) shard: ShardId,
     pub(super) product: ProductId,
@@ -154,23 +155,12 @@ impl ReservationAttempt {
 
     /// Returns a copy, unless the attempt has an access code.
     pub(super) fn copy_without_code(&self) -> Option<ReservationAttempt> {
-        let ReservationFields { quantity, reference, metadata, extras, access_code: None } = &self.fields
-        else {
-            return None;
-        };
-        Some(ReservationAttempt {
-            shard: self.shard,
-            product: self.product.clone(),
-            buyer: self.buyer.clone(),
-            fields: ReservationFields {
-                quantity: *quantity,
-                reference: reference.clone(),
-                metadata: metadata.clone(),
-                extras: extras.clone(),
-                access_code: None,
-            },
-            kind: self.kind.clone(),
-        })
+        self.fields.access_code.is_none().then(|| self.clone())
+    }
+
+    /// Returns the key as its shard knows it.
+    pub(super) fn scoped_key(&self, key: &IdempotencyKey) -> (ShardId, ScopedIdempotencyKey) {
+        (self.shard, self.clone().with_key(key.clone()).scoped_key())
     }
 
     /// Returns the attempt as the backend takes it. One with an `access_code` must go through [`submit_attempt`].
@@ -225,9 +215,13 @@ pub(super) fn submit_attempt(
     Either::Right(Box::pin(async move {
         attempt.fields.extras.get_or_insert_default().code =
             Some(context.code_hasher(&attempt.product)?(&code));
-        let buyer = attempt.buyer.clone();
-        let submission = async move { submit_to_shard(context, attempt, key, deadline).await };
-        context.guess_code(Guesser { buyer: Some(&buyer), client_ip }, submission).await
+        let submission = || async { submit_to_shard(context, attempt.clone(), key.clone(), deadline).await };
+        match context.guess_code(Guesser { buyer: Some(&attempt.buyer), client_ip }, submission()).await {
+            Err(limit) if limit.code() == ErrorCode::RateLimited => {
+                context.replay_despite(limit, attempt.scoped_key(&key), deadline, submission()).await
+            }
+            result => result,
+        }
     }))
 }
 

@@ -61,7 +61,7 @@ impl ReservationEventSource {
     /// Encodes the most recently read state as an event.
     pub(crate) fn latest_event(&self) -> Bytes {
         let mut signer = self.context.stream_url_signer(self.credential);
-        signer.hides_fraud_codes |= self.has_ticket && self.context.decline_tracker.is_some();
+        signer.hides_fraud_codes |= self.has_ticket;
         let json = ReservationJson::new(&self.latest_view, self.permission.audience, &signer);
         let event = encode_event(StreamKind::Reservation.as_str(), &json);
         if self.latest_view.status.is_live() { event } else { mark_as_final_event(&event) }

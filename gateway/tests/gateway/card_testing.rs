@@ -1,4 +1,4 @@
-//! Tests `limits.declines`: the limit on declined payments, and the decline codes that it hides from buyers.
+//! Tests `limits.declines`: the limit on declined payments, and the decline codes that are hidden from buyers.
 
 use std::time::Duration;
 
@@ -21,7 +21,12 @@ const AUTHORIZED: ProviderResult = ProviderResult::Authorized { capture_before: 
 
 /// A gateway that allows a buyer 2 declines, and so a client 10.
 async fn limited_gateway() -> GatewayFixture {
+    gateway_with_per_ip(Some("100000/s")).await
+}
+
+async fn gateway_with_per_ip(per_ip: Option<&str>) -> GatewayFixture {
     let mut config = test_config(BuyerAuth::Open);
+    config.limiter_config.per_ip = per_ip.map(|rate| rate.parse().expect("a rate"));
     config.limiter_config.declines = "2/h".parse().ok();
     let fixture = with_products(GatewayFixture::new(config)).await;
     drop(tokio::spawn(fixture.gateway.follow_shards()));
@@ -163,6 +168,47 @@ async fn backend_is_not_limited_by_its_address() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn address_counts_only_where_its_requests_are_limited() {
+    let fixture = gateway_with_per_ip(None).await;
+    for number in 0..30 {
+        let started = purchase(&fixture, &format!("buyer-{number}"), ADDRESS, number).await;
+        finish(&fixture, &started, declined("expired_card"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn retry_gets_its_first_response_at_the_limit() {
+    let fixture = limited_gateway().await;
+    let hold = fixture.reserve("phone", "eve").await;
+    let requests = || [purchase(&fixture, "eve", ADDRESS, 1), pay(&fixture, "eve", &hold, "first")];
+    let mut first_responses = Vec::new();
+    for request in requests() {
+        first_responses.push(request.await);
+    }
+
+    for policy in ["open_payments", "declines"] {
+        assert_limited(&purchase(&fixture, "eve", ADDRESS, 2).await, policy);
+        // This purchase has the key of the first one, but another product.
+        let path = "/v1/products/hat/purchases";
+        let body = json!({ "quantity": 1, "payment_method": "pm_card_visa" });
+        assert_limited(&fixture.post(path).buyer("eve").idempotency_key("1").json(&body).await, policy);
+
+        for (request, first) in requests().into_iter().zip(&first_responses) {
+            let retry = request.await;
+            assert_eq!(retry.assert_status(202)["payment"], first.json()["payment"]);
+            assert_eq!(retry.header("idempotent-replayed"), Some("true"));
+        }
+
+        if policy == "open_payments" {
+            for first in &first_responses {
+                finish(&fixture, first, declined("expired_card"));
+            }
+            let_gateway_read().await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_failures_that_the_buyer_may_have_caused_count() {
     let action =
         ProviderResult::ActionRequired(NextAction::new(r#"{"type":"use_stripe_sdk"}"#).expect("JSON"));
@@ -233,9 +279,8 @@ fn decline_code(reservation: &Value) -> &str {
 }
 
 #[tokio::test]
-async fn codes_that_suggest_fraud_are_hidden_only_with_the_limit() {
-    let limited = limited_gateway().await;
-    let unlimited = limited.other_node(test_config(BuyerAuth::Open));
+async fn codes_that_suggest_fraud_are_hidden_even_without_the_limit() {
+    let fixture = with_products(GatewayFixture::new(test_config(BuyerAuth::Open))).await;
     for (code, visible_code) in [
         ("stolen_card", "generic_decline"),
         ("lost_card", "generic_decline"),
@@ -244,10 +289,9 @@ async fn codes_that_suggest_fraud_are_hidden_only_with_the_limit() {
         ("lost_or_stolen_card", "partner_generic_decline"),
         ("insufficient_funds", "insufficient_funds"),
     ] {
-        let id = finish(&limited, &purchase(&limited, code, ADDRESS, 0).await, declined(code));
+        let id = finish(&fixture, &purchase(&fixture, code, ADDRESS, 0).await, declined(code));
         let path = format!("/v1/reservations/{id}");
-        assert_eq!(decline_code(&limited.get(&path).buyer(code).await.json()), visible_code);
-        assert_eq!(decline_code(&unlimited.get(&path).buyer(code).await.json()), code);
+        assert_eq!(decline_code(&fixture.get(&path).buyer(code).await.json()), visible_code);
     }
 }
 

@@ -154,6 +154,21 @@ async fn only_wrong_codes_count_against_the_limit_on_guesses() {
 }
 
 #[tokio::test]
+async fn retry_with_a_code_gets_its_first_response_at_the_limit_on_guesses() {
+    let fixture = sale().await;
+    let attempt = async |code| cart(&fixture, "ann", &[("gig.vip", 1)], Some(code)).await;
+    let hold = attempt("fan1").await.assert_status(201);
+    for key in ["a", "b"] {
+        let request = fixture.post("/v1/products/gig.vip/reservations").buyer("ann").idempotency_key(key);
+        request.json(&json!({ "quantity": 1, "access_code": "wrong" })).await.assert_status(404);
+    }
+
+    assert_eq!(attempt("fan1").await.assert_status(201)["id"], hold["id"]);
+    // A used key allows no further guess.
+    attempt("fan2").await.assert_problem(429, "rate_limited");
+}
+
+#[tokio::test]
 async fn hidden_product_fails_exactly_as_a_missing_one() {
     let challenges = BotChallengeConfig {
         always_required_products: vec!["club".to_owned()],

@@ -23,6 +23,7 @@ const RELAXED_LIMITS: &str = "connections = 1000000
 streams = 1000000
 unlimited = [\"127.0.0.0/8\", \"::1\"]
 per_buyer = \"off\"
+declines = \"off\"
 suspicious = \"off\"
 ";
 

@@ -12,15 +12,10 @@ fn account_settings(name: &str, secret_key_prefix: &str, publishable_key_prefix:
     )
 }
 
-fn config_with_decline_limit(account_settings: &str) -> String {
-    config_with_account(&format!("{account_settings}\n[limits]\ndeclines = \"10/h\""))
-}
-
 #[test]
-fn payments_without_a_limit_on_declines_cause_a_warning() {
+fn declines_are_limited_by_default() {
     let report = config_report(&config_with_account(&account_settings("eu", "sk_live", "pk_live")), &[]);
-    assert_eq!(find_setting(&report, "limits.declines")["value"], "off");
-    assert!(report["warnings"].to_string().contains("`limits.declines` is off"), "{report}");
+    assert_eq!(find_setting(&report, "limits.declines")["value"], "10/h");
 }
 
 #[test]
@@ -31,7 +26,7 @@ fn test_mode_keys_lower_the_default_request_rate() {
         (account_settings("eu", "sk_live", "pk_live"), 100),
         (account_settings("eu", "sk_test", "pk_test") + "requests_per_second = 100", 100),
     ] {
-        let report = config_report(&config_with_decline_limit(&settings), &[]);
+        let report = config_report(&config_with_account(&settings), &[]);
         assert_eq!(find_setting(&report, "payment.account.eu.requests_per_second")["value"], expected);
         assert_eq!(report["warnings"], json!([]));
     }
@@ -57,7 +52,7 @@ fn mixed_test_and_live_keys_cause_a_warning() {
         assert!(warnings.contains(expected), "{warnings}");
     }
     assert_eq!(
-        config_report(&config_with_decline_limit(&(two_accounts + "retired = true")), &[])["warnings"],
+        config_report(&config_with_account(&(two_accounts + "retired = true")), &[])["warnings"],
         json!([])
     );
 }

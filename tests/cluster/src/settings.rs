@@ -218,7 +218,8 @@ impl ClusterSettings {
     }
 }
 
-const NO_CLIENT_LIMITS: &str = "unlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n";
+const NO_CLIENT_LIMITS: &str =
+    "unlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\ndeclines = \"off\"\nsuspicious = \"off\"\n";
 
 pub const ADMIN_TOKEN: &str = "admin-token-of-a-test";
 pub const SERVICE_TOKEN: &str = "service-token-of-a-test";

@@ -123,6 +123,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::CartEdits => rules_7::cart_edits(case).await,
         Feature::PacedShuffles => rules_7::paced_shuffles(case).await,
         Feature::MatchedReturns => rules_8::matched_returns(case).await,
+        Feature::UsedKeys => rules_8::used_keys(case).await,
     }
 }
 

@@ -1,7 +1,9 @@
 //! The cases of the features of rules 8.
 
+use cluster::wait_until;
 use serde_json::json;
 
+use super::super::TIMEOUT;
 use super::case::{Case, EMPTY};
 
 pub(super) async fn matched_returns(case: &Case<'_>) {
@@ -15,4 +17,21 @@ pub(super) async fn matched_returns(case: &Case<'_>) {
     case.expect(&case.ok(&returns, json!({"quantity": 1})).await["returned_quantity"], json!([2, 1]));
     let other = case.needs_upgrade(&returns, json!({"quantity": 1, "restock_all": true})).await;
     case.expect(&other["returned_quantity"], json!([null, 2]));
+}
+
+pub(super) async fn used_keys(case: &Case<'_>) {
+    case.ok("PUT groups/~/code-sets/crew", json!({"unlocks": ["~.a"]})).await;
+    case.ok("POST groups/~/code-sets/crew/codes", json!({"codes": ["CREW-1"]})).await;
+    let attempt = |product: &str, code: &str| {
+        let line = format!("POST products/~.{product}/reservations ~");
+        case.request(&line, json!({"quantity": 1, "access_code": code}))
+    };
+
+    let hold = attempt("a", "CREW-1");
+    assert_eq!(case.cluster.api.call(1, &hold).await.status, 201);
+    wait_until("the buyer may guess no more", TIMEOUT, async || {
+        case.cluster.api.call(1, &attempt("missing", "WRONG")).await.status == 429
+    })
+    .await;
+    case.expect(&json!(case.cluster.api.call(1, &hold).await.status), json!([429, 201]));
 }

@@ -12,7 +12,7 @@ async fn declines_count_on_every_node_even_after_the_one_that_took_them_is_kille
     let settings = ClusterSettings {
         gateway_count: 1,
         has_client_limits: true,
-        limits_toml: "declines = \"1/h\"\nper_ip = \"off\"\n",
+        limits_toml: "declines = \"1/h\"\nper_ip = \"100000/s\"\n",
         ..ClusterSettings::with_payment_provider()
     };
     let CardPaymentFixture { mut cluster, payment_simulator, .. } =
@@ -25,7 +25,7 @@ async fn declines_count_on_every_node_even_after_the_one_that_took_them_is_kille
         let buyer = format!("eve-{number}");
         let hold = client.reserve(&buyer, PRODUCT_ID).await;
         let response = cluster.api.call(node, &pay_request(&hold, &buyer, "pay", card)).await;
-        // The retry after a timeout is refused if the first try was declined meanwhile. The ledger shows that try below.
+        // A try that timed out counts as declined, and can use up the limit. The ledger shows the payments below.
         assert!(response.status == 202 || response.body["policy"] == "declines", "{response:?}");
     }
 

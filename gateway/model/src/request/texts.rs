@@ -120,6 +120,7 @@ pub struct DateTime;
 pub struct PeerAddress;
 pub struct Color;
 /// A normalized code. It is a secret, so it has neither `Debug` nor `Display`.
+#[derive(Clone)]
 pub struct AccessCode(pub Box<str>);
 
 texts! {

@@ -43,7 +43,7 @@ pub struct LimiterConfig {
     pub per_buyer: Option<Rate>,
     /// Rate of wrong access codes per buyer.
     pub wrong_codes: Option<Rate>,
-    /// Rate of declined payments per buyer. If set, buyers also cannot read decline codes that suggest fraud.
+    /// Rate of declined payments per buyer.
     pub declines: Option<Rate>,
     /// Total request rate of this node.
     pub global: Option<Rate>,
@@ -179,6 +179,10 @@ impl Limiter {
         Problem::new(ErrorCode::RateLimited, detail)
             .with_extension(ProblemExtension::NamedLimit(CONNECTION_LIMIT_NAME))
             .with_retry_after(1)
+    }
+
+    pub(crate) fn limits_addresses(&self) -> bool {
+        self.per_ip.is_some()
     }
 
     pub(crate) fn is_trusted_proxy(&self, peer: IpAddr) -> bool {

@@ -272,7 +272,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
         ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_) | Query::Recovery | Query::ShopId) => None,
         ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
-        ShardOp::Query(Query::Entries { .. } | Query::KnownBuyers(_)) => None,
+        ShardOp::Query(Query::Entries { .. } | Query::KnownBuyers(_) | Query::UsedKey(_)) => None,
         ShardOp::Query(Query::Gates | Query::Gate(_) | Query::GatePlace(..)) => None,
         ShardOp::Query(Query::Sale(_) | Query::ListedSales | Query::SaleTitles(_)) => None,
         ShardOp::Query(Query::Quotas(_) | Query::CodeSets(_) | Query::Code(..)) => None,
