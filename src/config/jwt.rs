@@ -73,10 +73,8 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
     }
 
     let key_source = read_key_source(settings, section)?;
-    if hmac_secrets.is_empty()
-        && key_source.is_none()
-        && !settings.parse_value("auth.email.enabled", bool::deserialize)?
-    {
+    let has_keys = !hmac_secrets.is_empty() || key_source.is_some();
+    if !has_keys && !settings.parse_value("auth.email.enabled", bool::deserialize)? {
         let message = "`auth.buyers` = \"jwt\", but no verification key is configured; set \
                        `auth.jwt.discovery_url`, `auth.jwt.keys_url`, `auth.jwt.keys` or `auth.jwt.secrets`, or \
                        `auth.email.enabled` for sign-in by email";
@@ -87,9 +85,16 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
         issuers: settings.parse_value("auth.jwt.issuers", non_empty_items)?,
         audiences: settings.parse_value("auth.jwt.audiences", non_empty_items)?,
         rules: read_claim_rules(settings)?,
+        allows_anonymous: settings.parse_value("auth.jwt.allow_anonymous", bool::deserialize)?,
         leeway: settings.parse_value("auth.jwt.leeway", duration::<_, 0, 300_000>)?,
         defers_signatures: settings.parse_value("auth.jwt.defer_signatures", bool::deserialize)?,
     };
+    // A default would refuse the buyers' tokens only once the sale is running.
+    if has_keys && !settings.is_set("auth.jwt.audiences") {
+        let message = "`auth.jwt.audiences` is missing, and an identity provider signs the tokens for other services \
+                       with the same keys; list the `aud` of your buyers' tokens, or set it to [] if they have none";
+        return Err(settings.error_at("auth.jwt", message));
+    }
     if let Some(JwtKeySource::IdentityProvider { location, .. }) = &key_source
         && claims_policy.issuers.is_empty()
     {

@@ -240,6 +240,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("auth.jwt.secrets", SecretList, EMPTY_LIST, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
     setting("auth.jwt.issuers", TextList, EMPTY_LIST, "a list of accepted `iss` values"),
     setting("auth.jwt.audiences", TextList, EMPTY_LIST, "a list of accepted `aud` values"),
+    setting("auth.jwt.allow_anonymous", Boolean, Fixed("false"), "true or false"),
     setting("auth.jwt.required_claims", TextList, EMPTY_LIST, "a list of rules like \"is_anonymous != true\" or \"token_use == access\""),
     setting("auth.jwt.leeway", Text, Fixed("30s"), "a duration from \"0s\" to \"5m\""),
     setting("auth.jwt.defer_signatures", Boolean, Fixed("false"), "true or false"),

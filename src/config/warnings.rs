@@ -48,7 +48,6 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
         nodes.iter().filter(|_| has_tokens && is_plain_http).flat_map(|node| plain_http_warnings(node));
     token_warnings
         .chain(listener_warnings)
-        .chain(audience_warning(config))
         .chain(nodes.iter().filter_map(|node| shared_origin_warning(config, node)))
         .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
         .chain(config.event_sinks.iter().filter_map(plain_password_warning))
@@ -164,17 +163,6 @@ fn short_token_warning(config_key: &str, length: usize) -> String {
         "`{config_key}` has a token of {length} characters, which is guessable; non-loopback \
          listeners require at least {TOKEN_LENGTH_MIN}"
     )
-}
-
-/// Warns if the JWT claim `aud` is not checked. An identity provider signs tokens for other services with the
-/// same keys, so those tokens would be accepted too.
-fn audience_warning(config: &Config) -> Option<String> {
-    let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
-    (jwt.has_keys() && jwt.claims_policy.audiences.is_empty()).then(|| {
-        "`auth.jwt.audiences` is empty, so tokens that the identity provider issued for other services are \
-         accepted too; set it to the `aud` value of your buyers' tokens"
-            .to_owned()
-    })
 }
 
 /// Warns if the buyers' sale page loads third-party scripts and shares its origin with the admin console.

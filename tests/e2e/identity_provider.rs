@@ -90,7 +90,7 @@ fn prepare(provider: &IdentityProvider, key_refresh_interval: &str, settings: Cl
     cluster.set_env("FLASHSALE__AUTH__JWT__DISCOVERY_URL", provider.issuer.trim_end_matches('/'));
     cluster.set_env("FLASHSALE__AUTH__JWT__REFRESH", key_refresh_interval);
     cluster.set_env("FLASHSALE__AUTH__JWT__AUDIENCES", "shop");
-    cluster.set_env("FLASHSALE__AUTH__JWT__REQUIRED_CLAIMS", "is_anonymous != true");
+    cluster.set_env("FLASHSALE__AUTH__JWT__REQUIRED_CLAIMS", "is_banned != true");
     cluster
 }
 
@@ -132,7 +132,7 @@ async fn rotated_key_works_on_its_first_request() {
         "the old key is withdrawn"
     );
 
-    for (claim, value) in [("is_anonymous", json!(true)), ("iss", json!("other")), ("aud", json!("other"))] {
+    for (claim, value) in [("is_banned", json!(true)), ("iss", json!("other")), ("aud", json!("other"))] {
         let mut claims = provider.claims("carla");
         claims[claim] = value;
         let refused = reserve(&cluster, &new, &claims).await;

@@ -45,7 +45,7 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     const shop = (node = await Cluster.single(`
         [auth]
         buyers = "jwt"
-        jwt = { secrets = ["${SECRET}"] }
+        jwt = { secrets = ["${SECRET}"], audiences = [] }
         [limits]
         challenge_always = ["tent.green"]
         [shop]

@@ -65,7 +65,8 @@ pub(super) fn render_cluster_toml(
     };
     let buyers = if options.has_mail || options.jwt_key_file.is_some() { "jwt" } else { "open" };
     let mail = if options.has_mail { mail_settings(ports, options.uses_tls) } else { String::new() };
-    let jwt_section = |file| format!("[auth.jwt]\nkeys = \"{file}\"\ndefer_signatures = true\n\n");
+    let jwt_section =
+        |file| format!("[auth.jwt]\nkeys = \"{file}\"\naudiences = [\"shop\"]\ndefer_signatures = true\n\n");
     let jwt = options.jwt_key_file.map(jwt_section).unwrap_or_default();
     let webhook = options.webhook_url.as_ref().map(webhook_section).unwrap_or_default();
     let replicas = options.replica_count.map(|count| format!("replicas = {count}\n")).unwrap_or_default();

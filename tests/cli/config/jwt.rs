@@ -53,9 +53,10 @@ fn jwt_settings_are_validated() {
         keys_setting("good", &jwks)
     ));
     let run = run_config_check(&valid, &[]);
+    assert!(run.status != 0 && run.stderr.contains("`auth.jwt.audiences` is missing"), "{}", run.stderr);
+    let run = run_config_check(&valid.replace("issuers =", "audiences = []\nissuers ="), &[]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(run.stdout.contains("[https://id.example/]") && !run.stdout.contains(secret), "{}", run.stdout);
-    assert!(run.stdout.contains("warning: `auth.jwt.audiences` is empty"), "{}", run.stdout);
     let run = run_config_check(&valid, &[("FLASHSALE__AUTH__JWT__AUDIENCES", "web, app")]);
     assert!(run.stdout.contains("[web, app]") && !run.stdout.contains("warning"), "{}", run.stdout);
 }
@@ -69,7 +70,10 @@ fn identity_provider_settings_are_validated() {
             &["cluster.toml:6", "http:// only on loopback"],
         ),
         (config_with_jwt("keys_url = \"https://me:hidden@id.example/keys\""), &["without credentials"]),
-        (config_with_jwt("keys_url = \"https://id.example/keys\""), &["requires `auth.jwt.issuers` or"]),
+        (
+            config_with_jwt("keys_url = \"https://id.example/keys\"\naudiences = []"),
+            &["requires `auth.jwt.issuers` or"],
+        ),
         (config_with_jwt("discovery_url = \"id.example\""), &["`auth.jwt.discovery_url`", "https:// URL"]),
         (
             config_with_jwt("discovery_url = \"https://id.example/.well-known/jwks.json\""),

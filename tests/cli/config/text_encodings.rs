@@ -11,7 +11,7 @@ use crate::cli::cli_runner::windows_encodings;
 
 #[test]
 fn all_files_accept_windows_encodings() {
-    let auth = "\"jwt\"\ntokens.admin = [\"file:token\"]\njwt.keys = \"jwks\"\n[tls]\ndirectory = \".\"";
+    let auth = "\"jwt\"\ntokens.admin = [\"file:token\"]\njwt.keys = \"jwks\"\njwt.audiences = []\n[tls]\ndirectory = \".\"";
     let file = write_config_file(&config_replacing("\"open\"", auth));
     let jwks = format!(r#"{{"keys": [{{"kty": "oct", "k": "{}"}}]}}"#, "c2VjcmV0".repeat(6));
     std::fs::write(file.path.with_file_name("jwks"), jwks).expect("write file");

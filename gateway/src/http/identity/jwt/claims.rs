@@ -8,20 +8,26 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::{BuyerId, UnixMillis};
 use jsonwebtoken::{Algorithm, Validation};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use super::claim_rule::ClaimRule;
 use super::error::JwtError;
+
+/// The event of a token that reports a sign-out (OpenID Connect Back-Channel Logout 1.0, section 2.4).
+const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 
 /// What a token needs besides a valid signature.
 #[derive(Clone, Debug, Default)]
 pub struct ClaimsPolicy {
     /// Accepted `iss` values. Empty accepts any issuer.
     pub issuers: Vec<String>,
-    /// Accepted values of `aud` or, in a token without `aud`, of `client_id`. Empty accepts any audience.
+    /// Accepted values of `aud` or, in a token without `aud`, of `client_id`. Empty accepts only tokens without `aud`.
     pub audiences: Vec<String>,
     /// Conditions that every token must meet.
     pub rules: Vec<ClaimRule>,
+    /// Whether a provider's anonymous accounts may buy. Each has a new `sub`, and so a new purchase limit.
+    pub allows_anonymous: bool,
     /// Allowed clock skew between the issuer and this node.
     pub leeway: Duration,
     /// Whether an attempt may get a public refusal before its signature is checked.
@@ -61,10 +67,28 @@ impl ClaimsPolicy {
                 return Err(JwtError::InvalidClientId);
             }
         }
+        if self.audiences.is_empty() && !claim("aud").is_null() {
+            return Err(JwtError::InvalidAudience);
+        }
+
+        if claim("events").get(LOGOUT_EVENT).is_some() {
+            return Err(JwtError::OtherPurpose);
+        }
+        if !claim("cnf").is_null() {
+            return Err(JwtError::BoundToKey);
+        }
+        if self.refuses_as_anonymous(claim("is_anonymous"), claim("firebase")["sign_in_provider"].as_str()) {
+            return Err(JwtError::Anonymous);
+        }
         if let Some(rule) = self.rules.iter().find(|rule| !rule.is_met_by(claims)) {
             return Err(JwtError::UnmetClaimRequirement(rule.name().to_owned()));
         }
         VerifiedClaims::new(claim("sub"), claim("nbf"), claim("exp"))
+    }
+
+    /// Takes the claims with which Supabase and Firebase mark an anonymous account.
+    fn refuses_as_anonymous(&self, is_anonymous: &Value, sign_in_provider: Option<&str>) -> bool {
+        !self.allows_anonymous && (*is_anonymous == true || sign_in_provider == Some("anonymous"))
     }
 
     /// Returns the claims of `token` if they would pass after a valid signature. `None` can also mean that they have an
@@ -82,6 +106,17 @@ impl ClaimsPolicy {
             aud: Value,
             #[serde(borrow)]
             client_id: Option<Text<'a>>,
+            cnf: Option<IgnoredAny>,
+            events: Option<IgnoredAny>,
+            #[serde(default)]
+            is_anonymous: Value,
+            #[serde(borrow)]
+            firebase: Option<Firebase<'a>>,
+        }
+        #[derive(Deserialize)]
+        struct Firebase<'a> {
+            #[serde(borrow)]
+            sign_in_provider: Option<Text<'a>>,
         }
         /// serde borrows a `Cow` only if it is a field.
         #[derive(Deserialize)]
@@ -90,12 +125,21 @@ impl ClaimsPolicy {
         let payload = decode_payload(token)?;
         // serde would also read a struct from an array.
         let payload = str::from_utf8(&payload).ok().filter(|text| text.trim_start().starts_with('{'))?;
-        let Registered { sub, nbf, exp, iss, aud, client_id } = serde_json::from_str(payload).ok()?;
+        let Registered { sub, nbf, exp, iss, aud, client_id, cnf, events, is_anonymous, firebase } =
+            serde_json::from_str(payload).ok()?;
+        let provider = firebase.and_then(|it| it.sign_in_provider);
+        if cnf.or(events).is_some()
+            || self.refuses_as_anonymous(&is_anonymous, provider.as_ref().map(|it| &*it.0))
+        {
+            return None;
+        }
 
         let is_issuer = |issuer: Text<'_>| self.issuers.iter().any(|it| *it == issuer.0);
         let is_audience = |audience: &str| self.audiences.iter().any(|it| it == audience);
         let has_audience = match &aud {
-            Value::Null => client_id.is_some_and(|client| is_audience(&client.0)),
+            Value::Null => {
+                self.audiences.is_empty() || client_id.is_some_and(|client| is_audience(&client.0))
+            }
             Value::Array(items) => {
                 items.iter().all(Value::is_string) && items.iter().filter_map(Value::as_str).any(is_audience)
             }
@@ -104,7 +148,7 @@ impl ClaimsPolicy {
         let meets_rules = |claims: Claims| self.rules.iter().all(|rule| rule.is_met_by(&claims));
 
         let is_accepted = (self.issuers.is_empty() || iss.is_some_and(is_issuer))
-            && (self.audiences.is_empty() || has_audience)
+            && has_audience
             && (self.rules.is_empty() || serde_json::from_str(payload).is_ok_and(meets_rules));
         // `jsonwebtoken` refuses an `exp` beyond 64 bits.
         VerifiedClaims::new(&sub, &nbf, &exp)

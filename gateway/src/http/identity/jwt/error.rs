@@ -36,6 +36,14 @@ pub enum JwtError {
     InvalidAudience,
     #[error("the JWT has no `aud`, and its `client_id` is not an accepted audience")]
     InvalidClientId,
+    #[error(
+        "the JWT declares another purpose than access, such as a logout; send an access token or an ID token"
+    )]
+    OtherPurpose,
+    #[error("the JWT is bound to a key (`cnf`), which flashsale cannot check; send a bearer token")]
+    BoundToKey,
+    #[error("the JWT belongs to an anonymous account; sign in to buy")]
+    Anonymous,
     #[error("the JWT's `{0}` claim does not meet this shop's requirements")]
     UnmetClaimRequirement(String),
     #[error("the JWT expired at {}; get a new one", format_rfc3339(*.0))]

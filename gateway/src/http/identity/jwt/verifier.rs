@@ -126,7 +126,8 @@ impl JwtVerifier {
 
         let state = self.0.key_state.read().unwrap_or_else(PoisonError::into_inner);
         if !state.has_known_header(token) {
-            let header = decode_header(token).ok().filter(|header| header.crit.is_none())?;
+            let header =
+                decode_header(token).ok().filter(|it| it.crit.is_none() && !has_other_purpose(it))?;
             state.keys.candidate_keys(&header).ok()?;
             state.remember_header(token, UNVERIFIED_HEADERS_MAX);
         }
@@ -199,6 +200,7 @@ impl KeyState {
         let mut last_error = JwtError::UnknownKey;
         for key in self.keys.candidate_keys(header)? {
             match decode::<Claims>(token, &key.decoding_key, &policy.build_validation(header.alg)) {
+                Ok(_) if has_other_purpose(header) => return Err(JwtError::OtherPurpose),
                 Ok(token) => return policy.verify_claims(&token.claims),
                 Err(error) => last_error = error.into(),
             }
@@ -208,6 +210,13 @@ impl KeyState {
         }
         Err(last_error)
     }
+}
+
+/// A token for a special purpose declares it in a type such as `logout+jwt` (RFC 8725, section 3.11).
+fn has_other_purpose(header: &Header) -> bool {
+    let media_type = header.typ.as_deref().unwrap_or_default().to_ascii_lowercase();
+    let purpose = media_type.trim_start_matches("application/").split_once('+');
+    purpose.is_some_and(|(purpose, _)| !matches!(purpose, "at" | "id_token"))
 }
 
 /// Omits the keys.

@@ -10,7 +10,10 @@ use crate::http::identity::jwt::{ClaimRule, InvalidClaimRule};
 
 fn verify_with_rule(rule: ClaimRule, mut claims: Value) -> Result<String, JwtError> {
     (claims["sub"], claims["exp"]) = (json!("alice"), json!(9_999_999_999_u64));
-    verify_claims(&ClaimsPolicy { rules: vec![rule], ..ClaimsPolicy::default() }, &claims)
+    verify_claims(
+        &ClaimsPolicy { rules: vec![rule], allows_anonymous: true, ..ClaimsPolicy::default() },
+        &claims,
+    )
 }
 
 #[test]

@@ -8,7 +8,7 @@ mod key_files;
 mod validity_period;
 
 use engine::UnixMillis;
-use identity_provider::{HS256_SECRET, JWKS, alice_claims, issue_token, token_with_header};
+use identity_provider::{HS256_SECRET, JWKS, alice_claims, issue_token, sign, token_with_header};
 use serde_json::{Value, json};
 
 use super::error::JwtError;
@@ -139,7 +139,7 @@ fn claims_of_any_type_are_read_only_if_they_would_verify() {
         ..ClaimsPolicy::default()
     };
 
-    for policy in [strict, ClaimsPolicy::default()] {
+    for (policy, audience) in [(strict, Some("ours")), (ClaimsPolicy::default(), None)] {
         let verifier = JwtVerifier::new(policy, all_keys());
         let is_read = |claims: &Value| {
             let token = issue_token("HS256", claims);
@@ -147,11 +147,13 @@ fn claims_of_any_type_are_read_only_if_they_would_verify() {
             assert!(read.is_none() || read == verifier.verify(token.as_bytes(), NOW).ok(), "{claims}");
             read.is_some()
         };
-        let valid = json!({ "sub": "alice", "exp": 9_999_999_999_u64, "iss": "ours", "aud": "ours" });
+        let valid = json!({ "sub": "alice", "exp": 9_999_999_999_u64, "iss": "ours", "aud": audience });
         assert!(is_read(&valid));
         assert!(!is_read(&json!(["alice", 0, 9_999_999_999_u64, "ours", "ours", "ours"])));
 
-        for name in ["sub", "exp", "nbf", "iss", "aud", "client_id"] {
+        for name in
+            ["sub", "exp", "nbf", "iss", "aud", "client_id", "cnf", "events", "is_anonymous", "firebase"]
+        {
             for value in values.as_array().expect("a list") {
                 let mut claims = valid.clone();
                 claims[name] = value.clone();
@@ -226,7 +228,7 @@ fn subject_must_be_valid_buyer_id() {
 }
 
 #[test]
-fn issuer_and_audience_are_checked_if_configured() {
+fn issuer_and_audience_are_checked() {
     let claims = |extra: Value| {
         let mut claims = alice_claims();
         claims.as_object_mut().expect("an object").extend(extra.as_object().expect("an object").clone());
@@ -256,8 +258,55 @@ fn issuer_and_audience_are_checked_if_configured() {
     for (extra, expected) in cases {
         assert_eq!(verify_claims(&policy, &claims(extra.clone())), expected, "{extra}");
     }
-    let unrelated_claims = claims(json!({ "iss": "https://elsewhere.example", "aud": "other" }));
-    assert_eq!(verify_claims(&ClaimsPolicy::default(), &unrelated_claims), Ok("alice".to_owned()));
+
+    let without_lists = |extra| verify_claims(&ClaimsPolicy::default(), &claims(extra));
+    assert_eq!(without_lists(json!({ "iss": "https://elsewhere.example" })), Ok("alice".to_owned()));
+    assert_eq!(without_lists(json!({ "aud": "forum" })), Err(JwtError::InvalidAudience));
+}
+
+#[test]
+fn token_that_is_not_for_a_signed_in_bearer_is_refused() {
+    let logout = json!({ "http://schemas.openid.net/event/backchannel-logout": {} });
+    for (name, value, error) in [
+        ("events", logout, Some(JwtError::OtherPurpose)),
+        ("events", json!(["concert"]), None),
+        ("cnf", json!({ "jkt": "thumbprint" }), Some(JwtError::BoundToKey)),
+        ("is_anonymous", json!(true), Some(JwtError::Anonymous)),
+        ("is_anonymous", json!(false), None),
+        ("firebase", json!({ "sign_in_provider": "anonymous" }), Some(JwtError::Anonymous)),
+        ("firebase", json!({ "sign_in_provider": "password" }), None),
+    ] {
+        let mut claims = alice_claims();
+        claims[name] = value;
+        let token = issue_token("HS256", &claims);
+
+        for allows_anonymous in [false, true] {
+            let policy = ClaimsPolicy { allows_anonymous, ..ClaimsPolicy::default() };
+            let verifier = JwtVerifier::new(policy, all_keys());
+            let error = error.clone().filter(|error| !(allows_anonymous && *error == JwtError::Anonymous));
+            assert!(error.is_none() || verifier.read(token.as_bytes(), NOW).is_none(), "{claims}");
+            assert_eq!(verifier.verify(token.as_bytes(), NOW).err(), error, "{claims}");
+        }
+    }
+}
+
+#[test]
+fn token_whose_type_declares_another_purpose_is_refused() {
+    let verifier = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    for (media_type, is_accepted) in [
+        ("JWT", true),
+        ("at+jwt", true),
+        ("application/AT+JWT", true),
+        ("logout+jwt", false),
+        ("application/secevent+jwt", false),
+        ("dpop+jwt", false),
+    ] {
+        let header = json!({ "alg": "HS256", "typ": media_type });
+        let token = token_with_header(&header, &alice_claims(), |message| sign("HS256", message));
+        assert_eq!(verifier.read(token.as_bytes(), NOW).is_some(), is_accepted, "{media_type}");
+        let expected = (!is_accepted).then_some(JwtError::OtherPurpose);
+        assert_eq!(verifier.verify(token.as_bytes(), NOW).err(), expected, "{media_type}");
+    }
 }
 
 #[test]
