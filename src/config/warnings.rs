@@ -1,11 +1,8 @@
 //! Warnings about valid but risky configurations.
 
 use gateway::PaymentFormKind;
-use payment::config::{Accounts, ApiKeyMode};
-use sinks::kafka::SaslMechanism;
 
 use super::auth::BuyerAuthConfig;
-use super::event_sink::{SinkConfig, SinkKind};
 use super::mail::MailConfig;
 use super::nodes::NodeSection;
 use super::tls::TlsConfig;
@@ -49,8 +46,6 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
     token_warnings
         .chain(listener_warnings)
         .chain(nodes.iter().filter_map(|node| shared_origin_warning(config, node)))
-        .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
-        .chain(config.event_sinks.iter().filter_map(plain_password_warning))
         .chain(config.template_warnings())
         .chain(replica_warning(config))
         .chain(mark_warning(config, nodes))
@@ -87,45 +82,6 @@ fn replica_warning(config: &Config) -> Option<String> {
         "with one replica, a shard has no failover and one disk holds its only copy; use three storage nodes and \
          `cluster.replicas = 3`, or keep scheduled backups ([backup]) elsewhere"
             .to_owned()
-    })
-}
-
-/// Warns about Stripe test keys that are used together with live keys.
-fn key_mode_warnings(accounts: &Accounts) -> impl Iterator<Item = String> {
-    let mismatched_key_warnings = accounts.iter().filter_map(|account| {
-        let secret = account.secret_key_mode()?;
-let publishable = account.publishable_key_mode()?;
-        (secret != publishable).then(|| {
-            format!(
-                "the payment account {} has a {} `secret_key` and a {} `publishable_key`, so the provider will \
-                 not find the cards that buyers enter; use two keys of the same mode",
-                account.name,
-                secret.as_str(),
-                publishable.as_str()
-            )
-        })
-    });
-
-    let find_active =
-        |mode| accounts.iter().find(|account| !account.is_retired && account.secret_key_mode() == Some(mode));
-    let mixed_accounts_warning = find_active(ApiKeyMode::Test).zip(find_active(ApiKeyMode::Live)).map(|(test, live)| {
-        format!(
-            "the payment account {} has a test key and {} has a live key, so some buyers can order with a test \
-             card and pay nothing; retire the test account or give it live keys",
-            test.name, live.name
-        )
-    });
-
-    mismatched_key_warnings.chain(mixed_accounts_warning)
-}
-
-fn plain_password_warning(sink: &SinkConfig) -> Option<String> {
-    let SinkKind::Kafka(options) = &sink.kind else { return None };
-    (options.sasl.as_ref()?.mechanism == SaslMechanism::Plain && options.tls.is_none()).then(|| {
-        format!(
-            "the sink {} sends its SASL password unencrypted; set `tls = true` or use a SCRAM mechanism",
-            sink.name
-        )
     })
 }
 

@@ -103,10 +103,9 @@ async fn test_keys_rehearse_every_path_at_the_prices_of_a_sale_and_leave_no_mone
 async fn wrong_test_keys_are_named_and_optional_permissions_fail_nothing() {
     let shop = Shop::prepare().await;
     let (secret, publishable) = TEST_KEYS;
-    let cases: [(_, _, &[&str]); 7] = [
+    let cases: [(_, _, &[&str]); 6] = [
         ((secret, "pk_test_flashsale_0002"), 1, &["FAILED publishable_key: it belongs to another account"]),
         ((secret, "pk_test_mistyped_on_paste"), 1, &["FAILED publishable_key: Stripe does not accept it"]),
-        ((secret, LIVE_KEYS.1), 1, &["FAILED mode: `secret_key` is a test key"]),
         (("sk_test_mistyped_on_paste", publishable), 1, &["FAILED secret_key:", "copy `secret_key` again"]),
         (
             ("rk_test_flashsale_0001.charge_read.event_none", publishable),

@@ -59,13 +59,6 @@ impl ApiKeyMode {
             _ => None,
         }
     }
-
-    pub fn as_str(self) -> &'static str {
-        match self {
-            ApiKeyMode::Test => "test",
-            ApiKeyMode::Live => "live",
-        }
-    }
 }
 
 /// One of the merchant's accounts at the payment provider.
@@ -85,10 +78,6 @@ pub struct Account {
 impl Account {
     pub fn secret_key_mode(&self) -> Option<ApiKeyMode> {
         ApiKeyMode::from_key(self.secret_key.expose())
-    }
-
-    pub fn publishable_key_mode(&self) -> Option<ApiKeyMode> {
-        ApiKeyMode::from_key(&self.publishable_key)
     }
 }
 
@@ -111,6 +100,16 @@ pub enum AccountsError {
          that begins with sk_ or rk_"
     )]
     SecretKeyIsPublishable(AccountName),
+    #[error(
+        "the payment account {0} has a test key and a live key, so every buyer would be declined: copy \
+         secret_key and publishable_key from the same mode"
+    )]
+    KeysOfDifferentModes(AccountName),
+    #[error(
+        "the payment account {test} has test keys and {live} has live keys, so some buyers could order with a test \
+         card: set `retired = true` for {test}, or give it live keys"
+    )]
+    TestBesideLive { test: AccountName, live: AccountName },
     /// Two accounts share a secret key and are therefore the same provider account.
     #[error(
         "the payment accounts {0} and {1} have the same secret_key, so they are one account: give each its own key, or \
@@ -130,7 +129,7 @@ impl Accounts {
     ///
     /// # Errors
     /// Returns [`AccountsError`] if no account is active, there are too many, a name or secret key is
-    /// duplicated, a key is of the wrong kind, or a rate limit is out of range.
+    /// duplicated, a key is of the wrong kind or mode, or a rate limit is out of range.
     pub fn new(accounts: Vec<Account>) -> Result<Accounts, AccountsError> {
         if accounts.len() > ACCOUNTS_MAX {
             return Err(AccountsError::TooMany(accounts.len()));
@@ -150,7 +149,18 @@ impl Accounts {
         if by_name.values().all(|account| account.is_retired) {
             return Err(AccountsError::NoActiveAccount);
         }
-        Ok(Accounts(by_name))
+
+        let accounts = Accounts(by_name);
+        if let Some((test, live)) =
+            accounts.find_active(ApiKeyMode::Test).zip(accounts.find_active(ApiKeyMode::Live))
+        {
+            return Err(AccountsError::TestBesideLive { test: test.name.clone(), live: live.name.clone() });
+        }
+        Ok(accounts)
+    }
+
+    fn find_active(&self, mode: ApiKeyMode) -> Option<&Account> {
+        self.iter().find(|account| !account.is_retired && account.secret_key_mode() == Some(mode))
     }
 
     pub fn get(&self, name: &str) -> Option<&Account> {
@@ -162,9 +172,9 @@ impl Accounts {
         self.0.values()
     }
 
-    /// Returns whether some buyers pay in a sandbox.
+    /// Returns whether buyers pay in a sandbox.
     pub fn is_test_mode(&self) -> bool {
-        self.iter().any(|account| !account.is_retired && account.secret_key_mode() == Some(ApiKeyMode::Test))
+        self.find_active(ApiKeyMode::Test).is_some()
     }
 
     /// Returns the account that receives `buyer`'s payments. The choice must be known before the sale,
@@ -193,6 +203,12 @@ fn check_key_prefixes(account: &Account) -> Result<(), AccountsError> {
     }
     if account.secret_key.expose().starts_with(PUBLISHABLE_PREFIX) {
         return Err(AccountsError::SecretKeyIsPublishable(account.name.clone()));
+    }
+
+    // No buyer gets the publishable key of a retired account.
+    let modes = account.secret_key_mode().zip(ApiKeyMode::from_key(&account.publishable_key));
+    if !account.is_retired && modes.is_some_and(|(secret, publishable)| secret != publishable) {
+        return Err(AccountsError::KeysOfDifferentModes(account.name.clone()));
     }
     Ok(())
 }
@@ -296,7 +312,7 @@ mod tests {
 
     #[test]
     fn duplicate_secret_key_is_rejected() {
-        let secret_key = Secret::new("sk_live_x7").expect("a secret");
+        let secret_key = Secret::new("sk_test_x7").expect("a secret");
         let with_shared_key = |name: &str| Account { secret_key: secret_key.clone(), ..account(name) };
         let duplicates =
             vec![with_shared_key("a"), account("b"), Account { is_retired: true, ..with_shared_key("c") }];

@@ -23,20 +23,12 @@ struct AccountObject {
 
 impl Preflight<'_> {
     pub(super) fn check_mode(&self) -> Finding {
-        match (self.account.secret_key_mode(), self.account.publishable_key_mode()) {
-            (Some(secret), Some(publishable)) if secret != publishable && !self.account.is_retired => {
-                Finding::failed(format!(
-                    "`secret_key` is a {} key and `publishable_key` a {} key, so every buyer is declined; copy both from \
-                     the same mode",
-                    secret.as_str(),
-                    publishable.as_str()
-                ))
-            }
-            _ if self.is_test_mode() => Finding::warning(
+        match self.is_test_mode() {
+            true => Finding::warning(
                 "these are test keys, so test cards buy real stock and real cards are declined; before the sale, change \
                  to live keys and check again",
             ),
-            _ => Finding::ok("these are not test keys, so the check creates nothing"),
+            false => Finding::ok("these are not test keys, so the check creates nothing"),
         }
     }
 

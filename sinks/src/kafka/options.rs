@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -174,6 +174,15 @@ impl Options {
                 return invalid(key, "SASL needs a value that is not empty and has no NUL character");
             }
         }
+
+        // A broker on this machine can be a proxy that adds TLS.
+        let is_encrypted = self.tls.is_some() || self.broker_addresses().all(is_loopback);
+        if sasl.mechanism == SaslMechanism::Plain && !is_encrypted {
+            return invalid(
+                "sasl_mechanism",
+                "PLAIN would send the password in clear; set `tls = true`, or use SCRAM",
+            );
+        }
         Ok(())
     }
 
@@ -199,6 +208,18 @@ impl Options {
     }
 }
 
+fn split_address(address: &str) -> (&str, &str) {
+    match address.rsplit_once(':') {
+        Some(parts) if !address.ends_with(']') => parts,
+        _ => (address, "9092"),
+    }
+}
+
+fn is_loopback(address: &str) -> bool {
+    let host = split_address(address).0.trim_matches(['[', ']']);
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
 fn check_address(address: &str) -> Result<(), String> {
     // This message omits the address, which may contain a password.
     if address.contains(['/', '@']) {
@@ -207,10 +228,7 @@ fn check_address(address: &str) -> Result<(), String> {
             .to_owned());
     }
 
-    let (host, port) = match address.rsplit_once(':') {
-        Some(parts) if !address.ends_with(']') => parts,
-        _ => (address, "9092"),
-    };
+    let (host, port) = split_address(address);
     let is_valid_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         Some(ip) => ip.parse::<Ipv6Addr>().is_ok(),
         None => is_valid_name(host),
@@ -287,6 +305,20 @@ mod tests {
         {
             assert_eq!(invalid_key(&with_topic(event_type, topic)), "topics", "{event_type}={topic}");
         }
+    }
+
+    #[test]
+    fn plain_password_leaves_the_machine_only_with_tls() {
+        let sasl = SaslCredentials {
+            mechanism: SaslMechanism::Plain,
+            username: "shop".into(),
+            password: "a".into(),
+        };
+        let with_plain = |broker| Options { sasl: Some(sasl.clone()), ..options(broker) };
+
+        assert_eq!(invalid_key(&with_plain("localhost, kafka:9092")), "sasl_mechanism");
+        assert_eq!(with_plain("localhost, [::1]:9092, 127.0.0.1").validate(), Ok(()));
+        assert_eq!(Options { tls: Some(TlsFiles::default()), ..with_plain("kafka") }.validate(), Ok(()));
     }
 
     #[test]

@@ -33,24 +33,23 @@ fn test_mode_keys_lower_the_default_request_rate() {
 }
 
 #[test]
-fn mixed_test_and_live_keys_cause_a_warning() {
+fn mixed_test_and_live_keys_are_rejected() {
     let two_accounts =
         [account_settings("eu", "sk_live", "pk_live"), account_settings("us", "rk_test", "pk_test")]
             .join("[[payment.account]]\n");
-    for (settings, expected) in [
+    let cases: &[(String, &[&str])] = &[
         (
-            &account_settings("eu", "sk_live", "pk_test"),
-            "eu has a live `secret_key` and a test `publishable_key`",
+            config_with_account(&account_settings("eu", "sk_live", "pk_test")),
+            &["eu has a test key and a live key"],
         ),
         (
-            &account_settings("eu", "sk_test", "pk_live"),
-            "eu has a test `secret_key` and a live `publishable_key`",
+            config_with_account(&account_settings("eu", "sk_test", "pk_live")),
+            &["eu has a test key and a live key"],
         ),
-        (&two_accounts, "us has a test key and eu has a live key"),
-    ] {
-        let warnings = config_report(&config_with_account(settings), &[])["warnings"].to_string();
-        assert!(warnings.contains(expected), "{warnings}");
-    }
+        (config_with_account(&two_accounts), &["us has test keys and eu has live keys", "`retired = true`"]),
+    ];
+    assert_rejected(cases, &["sk_live_eu"]);
+
     assert_eq!(
         config_report(&config_with_account(&(two_accounts + "retired = true")), &[])["warnings"],
         json!([])
