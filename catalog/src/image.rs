@@ -8,7 +8,7 @@ use engine::storefront::{ImageFormat, ImageId};
 use memchr::memmem;
 use sha2::{Digest, Sha256};
 
-pub use self::metadata::strip_metadata;
+use self::metadata::strip_metadata;
 
 const THUMBNAIL_MARK: &[u8] = b"THUMBNAIL";
 const THUMBNAIL_BYTES_MAX: u16 = 32_000;
@@ -19,6 +19,10 @@ pub enum InvalidImage {
     TooLarge,
     #[error("the image is incomplete; copy or export it again")]
     Truncated,
+    #[error(
+        "the image is damaged, so its location cannot be removed; export it again, or upload it in the console"
+    )]
+    Malformed,
     #[error("the file is SVG or HTML, which can contain scripts; export the image as PNG")]
     Markup,
     #[error("the file is {0}; export it as JPEG, PNG or WebP")]
@@ -48,6 +52,20 @@ pub fn identify_image(file: &[u8]) -> Result<ImageId, InvalidImage> {
         return Err(InvalidImage::Truncated);
     }
     Ok(ImageId { format, hash: u128::from_be_bytes(Sha256::digest(file).as_chunks().0[0]) })
+}
+
+/// Returns the file without what it and its thumbnail say about their origin, such as a GPS position.
+///
+/// # Errors
+/// Fails like [`identify_image`], and if the file's structure cannot be followed.
+pub fn without_metadata(file: &[u8]) -> Result<Vec<u8>, InvalidImage> {
+    let strip = |image, format| strip_metadata(image, format).ok_or(InvalidImage::Malformed);
+    let format = identify_image(file)?.format;
+    let Some((thumbnail_format, thumbnail)) = appended_thumbnail(file) else { return strip(file, format) };
+
+    let appended_bytes = thumbnail.len() + size_of::<u16>() + THUMBNAIL_MARK.len();
+    let photo = strip(&file[..file.len() - appended_bytes], format)?;
+    Ok(append_thumbnail(&photo, &strip(thumbnail, thumbnail_format)?).unwrap_or(photo))
 }
 
 /// Returns the small copy that a client appends to a photo, followed by its length and a mark. As part of the
@@ -111,6 +129,18 @@ mod tests {
                 assert!(identify_image(&file[..len]).is_err(), "{format:?}, {len}");
             }
         }
+    }
+
+    #[test]
+    fn photo_and_thumbnail_lose_their_metadata() {
+        let jpeg = |comment: &[u8]| [b"\xff\xd8", comment, b"\xff\xda\0\x02 scan \xff\xd9"].concat();
+        let (located, clean) = (jpeg(b"\xff\xfe\0\x06home"), jpeg(b""));
+        let with_thumbnail = |image: &[u8]| append_thumbnail(image, image).expect("a small file");
+
+        assert_eq!(without_metadata(&located).as_ref(), Ok(&clean));
+        assert_eq!(without_metadata(&with_thumbnail(&located)), Ok(with_thumbnail(&clean)));
+        assert_eq!(without_metadata(&with_thumbnail(&clean)), Ok(with_thumbnail(&clean)));
+        assert_eq!(without_metadata(FILES[1]), Err(InvalidImage::Malformed));
     }
 
     #[test]

@@ -313,8 +313,7 @@ impl PublicNames {
     async fn add_rules_4_output(&mut self, cluster: &Cluster) {
         let order = rules_4::find_order(&cluster.api, "sale", "fan").await;
         let order_with_email = rules_4::find_order(&cluster.api, "sale", "collector").await;
-        let [png, ..] = rules_4::images();
-        std::fs::write(cluster.file_path("photo.png"), png).expect("writable");
+        std::fs::write(cluster.file_path("photo.png"), rules_4::PNG).expect("writable");
 
         for (command, args) in [
             ("gate set", "blog --origins https://blog.example --max-active 5"),

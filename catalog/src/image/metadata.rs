@@ -15,7 +15,7 @@ const WEBP_HAS_EXIF: u8 = 0x08;
 const WEBP_HAS_XMP: u8 = 0x04;
 
 /// Returns `None` if the file's structure cannot be followed.
-pub fn strip_metadata(file: &[u8], format: ImageFormat) -> Option<Vec<u8>> {
+pub(super) fn strip_metadata(file: &[u8], format: ImageFormat) -> Option<Vec<u8>> {
     match format {
         ImageFormat::Jpeg => strip_jpeg(file),
         ImageFormat::Png => strip_png(file),

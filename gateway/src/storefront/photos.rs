@@ -7,7 +7,7 @@ use api_model::request::PhotosBody;
 use api_model::{ImageJson, ImageUsageJson, PhotosJson, SalePageProductJson, image_path};
 use axum::http::StatusCode;
 use axum::response::Response;
-use catalog::image::{InvalidImage, identify_image};
+use catalog::image::{InvalidImage, identify_image, without_metadata};
 use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES};
 use engine::storefront::{Gallery, ImageId, ImagePart, StorefrontCommand};
 use engine::view::ProductView;
@@ -42,8 +42,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     post(IMAGES_PATH, "upload_image", "Upload an image")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
-            "Stores a JPEG, PNG or WebP file of up to 2 MiB as it is, and makes it public. Use it as a photo or \
-             logo within 10 minutes. The same file always gets the same id.",
+            "Stores a JPEG, PNG or WebP file of up to 2 MiB without its metadata, and makes it public. Use it as a photo \
+             or logo within 10 minutes. The same file always gets the same id.",
         )
         .binary_body()
         .json_response::<ImageJson>(200, "Returns the image.")
@@ -146,11 +146,9 @@ async fn upload_image(mut request: ApiRequest) -> Result<Response, Problem> {
     let file = request.read_upload(IMAGE_BYTES_MAX as usize, &InvalidImage::TooLarge.to_string()).await?;
 
     // Hashing a file takes milliseconds, which the other requests of this thread would have to wait.
-    let shared_file = file.clone();
-    let identified = tokio::task::spawn_blocking(move || identify_image(&shared_file))
-        .await
-        .map_err(|_| Problem::internal())?;
-    let image = identified.map_err(|error| Problem::invalid_request(error.to_string()))?;
+    let prepare = move || without_metadata(&file).and_then(|file| Ok((identify_image(&file)?, file)));
+    let prepared = tokio::task::spawn_blocking(prepare).await.map_err(|_| Problem::internal())?;
+    let (image, file) = prepared.map_err(|error| Problem::invalid_request(error.to_string()))?;
     let image_bytes = u32::try_from(file.len()).map_err(|_| Problem::internal())?;
 
     let mut pause = None;

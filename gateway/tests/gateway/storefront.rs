@@ -84,6 +84,18 @@ async fn thumbnail_is_the_appended_copy_or_else_the_photo() {
 }
 
 #[tokio::test]
+async fn photo_and_thumbnail_are_served_without_their_position() {
+    let node = GatewayFixture::new(config());
+    let chunks = "WEBPVP8X\x0a\0\0\0\0\0\0\0\0\0\0\0\0\0VP8L\x02\0\0\0..";
+    let (located, clean) =
+        (format!("RIFF\x2e\0\0\0{chunks}XMP \x06\0\0\0N52E13"), format!("RIFF\x20\0\0\0{chunks}"));
+    let id = upload(&node, &format!("{located}{located}\0\x36THUMBNAIL")).await.string_field("id");
+
+    assert_eq!(node.get(&format!("/assets/{id}")).await.text(), format!("{clean}{clean}\0\x28THUMBNAIL"));
+    assert_eq!(node.get(&format!("/assets/small-{id}")).await.text(), clean);
+}
+
+#[tokio::test]
 async fn other_files_are_refused_with_a_remedy() {
     let node = GatewayFixture::new(config());
     for (file, remedy) in [

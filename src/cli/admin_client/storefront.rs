@@ -97,7 +97,7 @@ async fn set_photos(
     for file in &files {
         let Image { id, original_id, bytes } = read_image(file, Purpose::Photo)?;
         if !ids.contains(&id) {
-            // The article can have this file unchanged, from the API or an earlier release.
+            // The article can have this file unchanged, from an earlier release.
             match ids.iter().position(|known| *known == original_id) {
                 Some(index) => ids[index] = id,
                 None => ids.push(id),

@@ -22,10 +22,15 @@ const CREDENTIALS_FILE: &str = "passes-and-tokens.jsonl";
 /// The orders that [`SaleRecorder::run_orders_to_archive`] leaves.
 pub(super) const ARCHIVED_ORDER_COUNT: u64 = 4;
 
+/// The smallest PNG whose chunks a node can follow.
+pub(crate) const PNG: &[u8] = b"\x89PNG\r\n\x1a\n\0\0\0\0IEND\xaeB`\x82";
+/// The PNG in the recordings of releases up to 0.7.0, which read no chunk.
+const RECORDED_PNG: &[u8] = b"\x89PNG\r\n\x1a\nIEND\xaeB`\x82";
+
 /// Returns a file of each format, with no more content than a node checks. The last is stored in two parts.
-pub(crate) fn images() -> [Vec<u8>; 3] {
+fn images() -> [Vec<u8>; 3] {
     [
-        b"\x89PNG\r\n\x1a\nIEND\xaeB`\x82".to_vec(),
+        PNG.to_vec(),
         b"\xff\xd8\xff\xda\0\x02\xff\xd9".to_vec(),
         [b"RIFF\x04\0\0\0WEBP".as_slice(), &vec![0; 33_000], b"end"].concat(),
     ]
@@ -366,8 +371,9 @@ pub(crate) async fn verify_sale_continues(api: &Api, sale: &str) {
     for (index, file) in images().into_iter().enumerate() {
         let url = json_str(&gallery["photos"][index]["url"]);
         for node in NODE_IDS {
+            let served = send_bytes(api, node, Method::GET, url, &[]).await;
             assert!(
-                send_bytes(api, node, Method::GET, url, &[]).await == file,
+                served == file || (file == PNG && served == RECORDED_PNG),
                 "{url} differs on node {node}"
             );
         }

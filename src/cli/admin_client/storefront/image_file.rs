@@ -3,7 +3,7 @@
 use std::io::Cursor;
 use std::path::Path;
 
-use catalog::image::{append_thumbnail, identify_image, strip_metadata};
+use catalog::image::{InvalidImage, append_thumbnail, appended_thumbnail, identify_image, without_metadata};
 use engine::limits::IMAGE_BYTES_MAX;
 use image::codecs::jpeg::JpegEncoder;
 use image::{DynamicImage, ImageDecoder, ImageReader, ImageResult, Limits, Rgba, RgbaImage, imageops};
@@ -34,21 +34,14 @@ pub(super) struct Image {
 
 pub(super) fn read_image(path: &Path, purpose: Purpose) -> Result<Image, Error> {
     let name = path.display();
-    let identify =
-        |bytes: &[u8]| identify_image(bytes).map_err(|error| Error::Usage(format!("{name}: {error}")));
-    let mut bytes = read_file_or_stdin(path, IMAGE_BYTES_MAX as usize)
+    let invalid = |error: InvalidImage| Error::Usage(format!("{name}: {error}"));
+    let original = read_file_or_stdin(path, IMAGE_BYTES_MAX as usize)
         .map_err(|error| Error::Usage(format!("cannot read {name}: {error}")))?;
-    let original_id = identify(&bytes)?;
+    let original_id = identify_image(&original).map_err(invalid)?;
+    // The server does this too, but the id depends on it.
+    let mut bytes = without_metadata(&original).map_err(invalid)?;
 
-    match strip_metadata(&bytes, original_id.format).filter(|stripped| identify_image(stripped).is_ok()) {
-        Some(stripped) => bytes = stripped,
-        None => output::print_note(format_args!(
-            "warning: {name} is malformed, so it keeps its metadata, which can tell where it was taken; to \
-             remove that, upload the file in the console instead"
-        )),
-    }
-
-    if purpose == Purpose::Photo && bytes.len() > SMALL_PHOTO_BYTES {
+    if purpose == Purpose::Photo && bytes.len() > SMALL_PHOTO_BYTES && appended_thumbnail(&bytes).is_none() {
         match draw_thumbnail(&bytes).ok().and_then(|thumbnail| append_thumbnail(&bytes, &thumbnail)) {
             Some(extended) => bytes = extended,
             None => output::print_note(format_args!(
@@ -58,7 +51,7 @@ pub(super) fn read_image(path: &Path, purpose: Purpose) -> Result<Image, Error> 
         }
     }
 
-    let id = identify(&bytes)?.to_string();
+    let id = identify_image(&bytes).map_err(invalid)?.to_string();
     Ok(Image { id, original_id: original_id.to_string(), bytes })
 }
 
@@ -84,7 +77,6 @@ fn draw_thumbnail(photo: &[u8]) -> ImageResult<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use catalog::image::appended_thumbnail;
     use image::{ImageFormat, RgbImage};
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
