@@ -248,6 +248,27 @@ pub struct Dispute {
     pub created: u64,
     #[serde(default)]
     pub evidence_details: Option<EvidenceDetails>,
+    #[serde(default)]
+    payment_method_details: Option<DisputedMethod>,
+}
+
+impl Dispute {
+    /// A resolution prevents a chargeback by refunding the buyer, so for the shop it is a loss.
+    pub fn status_for_shop(&self) -> &str {
+        let card = self.payment_method_details.as_ref().and_then(|method| method.card.as_ref());
+        let is_resolution = card.is_some_and(|card| card.case_type.as_deref() == Some("resolution"));
+        if self.status == "prevented" && is_resolution { "lost" } else { &self.status }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+struct DisputedMethod {
+    card: Option<DisputedCard>,
+}
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+struct DisputedCard {
+    case_type: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]

@@ -137,10 +137,35 @@ fn observed_dispute(dispute: &Dispute) -> Option<view::Dispute> {
     let due_by = dispute.evidence_details.as_ref().and_then(|evidence| evidence.due_by);
     Some(view::Dispute {
         id: dispute.id.parse().ok()?,
-        status: to_dispute_code(&dispute.status)?,
+        status: to_dispute_code(dispute.status_for_shop())?,
         reason: to_dispute_code(dispute.reason.as_deref().unwrap_or_default())?,
         amount: dispute.amount,
         evidence_due_by: due_by.filter(|&seconds| seconds > 0).map(to_unix_millis),
         created_at: to_unix_millis(dispute.created),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn dispute_that_a_refund_has_prevented_is_lost() {
+        for (status, case_type, is_lost) in
+            [("prevented", "resolution", true), ("prevented", "block", false), ("won", "chargeback", false)]
+        {
+            let dispute = json!({
+                "id": "dp_1", "status": status, "reason": "fraudulent", "amount": 100, "created": 1,
+                "payment_method_details": { "type": "card", "card": { "brand": "visa", "case_type": case_type } },
+            });
+            let observed = observed_dispute(&serde_json::from_value(dispute).expect("a dispute"));
+            assert_eq!(
+                observed.map(|it| (it.is_open(), it.is_lost())),
+                Some((false, is_lost)),
+                "{case_type}"
+            );
+        }
+    }
 }
