@@ -88,8 +88,10 @@ test("finds an order, refunds it once and records a return", async ({ page, clus
     await page.unroute("**/refunds");
     await open(page, "Refund");
     await dialog.getByLabel("Only an amount").check();
-    await submit(page, "Refund €20.50", { "Amount (EUR)": "20.50" });
-    await expect(page.getByText("Your earlier submission had succeeded")).toBeVisible();
+    await fill(page, { "Amount (EUR)": "20.50" });
+    await dialog.getByRole("button", { name: "Refund €20.50" }).click();
+    await expect(dialog.getByRole("alert")).toContainText("Your earlier submission had succeeded");
+    await page.keyboard.press("Escape");
     expect((await cluster.call("GET", `/v1/orders/${order.id}/refunds`)).data).toMatchObject([
         { amount: 2050 },
     ]);
@@ -178,11 +180,55 @@ test("units are refunded with their share, and the buyer sees that and the tax",
     await expect(unitsOf(page, "Cup")).toHaveText(["3", "3", "1", "0"]);
     const lines = (restock_quantity: number) => [{ product_id: "mug", quantity: 1, restock_quantity }];
     expect(bodies).toEqual([
-        { lines: lines(1) },
+        { lines: lines(1), expected_amount: 1667 },
         { lines: lines(0), amount: 1000 },
-        { lines: lines(0) },
-        { restock: false },
+        { lines: lines(0), expected_amount: 2162 },
+        { restock: false, expected_amount: 666 },
     ]);
+});
+
+test("a refund pays what was shown, also after a colleague's refund or a lost response", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("pot", { name: "Pot", price: { amount: 2000, currency: "eur" }, max_per_buyer: 2 });
+    const order = await buy(cluster, "pot", "jo", { quantity: 2 });
+    const path = `/v1/orders/${order.id}/refunds`;
+    await signIn(page, cluster, `#/orders/${order.id}`);
+
+    // The shipping goes with the last unit.
+    const dialog = await open(page, "Refund");
+    await dialog.getByLabel("Some units").check();
+    await fill(page, { Pot: "1" });
+    await expect(dialog.getByLabel("Amount (EUR)")).toHaveValue("15.00");
+    await cluster.call("POST", path, { lines: [{ product_id: "pot", quantity: 1 }] });
+    await dialog.getByRole("button", { name: "Refund €15.00" }).click();
+    await expect(dialog.getByRole("alert")).toContainText("The order has changed");
+    await page.keyboard.press("Escape");
+    await expect(figure(page, "Refunded")).toHaveText("-€15.00");
+
+    await (await open(page, "Refund")).getByLabel("Only an amount").check();
+    await fill(page, { "Amount (EUR)": "2" });
+    await loseResponses(page, "**/refunds", Infinity);
+    await dialog.getByRole("button", { name: "Refund €2.00" }).click();
+    await expect(figure(page, "Refunded")).toHaveText("-€17.00");
+    await page.reload();
+    await page.unroute("**/refunds");
+    await (await open(page, "Refund")).getByLabel("Only an amount").check();
+    await submit(page, "Refund €3.00", { "Amount (EUR)": "3" });
+    await expect(figure(page, "Refunded")).toHaveText("-€20.00");
+});
+
+test("the units of a refused refund are not shown as on sale", async ({ page, cluster }) => {
+    await cluster.product("urn");
+    const order = await buy(cluster, "urn", "rosa", { quantity: 1 });
+    const script = '[[fault]]\nkind = "refuse"\nstep = "refund"\ntimes = 1';
+    await callSimulator(cluster, 1, "/_simulator/faults", { script });
+    const { id } = await cluster.call("POST", `/v1/orders/${order.id}/refunds`, { restock: true });
+    await expect.poll(() => cluster.call("GET", `/v1/refunds/${id}`)).toMatchObject({ status: "failed" });
+
+    await signIn(page, cluster, `#/orders/${order.id}`);
+    await expect(rowsOf(page, "Refunds").getByRole("cell").nth(3)).toHaveText("No");
 });
 
 test("the operator says how many units go back on sale after a return", async ({ page, cluster }) => {

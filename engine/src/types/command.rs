@@ -483,6 +483,8 @@ crate::extension! {
         1 => pub exact_units: Vec<u32>,
         /// Whether earlier refunds without restock stand for returned units, as under rules 4.
         2 => pub ignores_write_offs: bool,
+        /// Whether the command's `amount` is a precondition: what the refund must come to without it. It is not kept.
+        3 => pub is_amount_expected: bool,
     }
 }
 

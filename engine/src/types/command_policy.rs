@@ -83,6 +83,9 @@ impl Command {
                 .reserve
                 .required_state_machine_version()
                 .max(purchase.params.required_state_machine_version()),
+            Command::Refund(refund) if refund.extension.is_amount_expected => {
+                Feature::ExpectedRefunds.version()
+            }
             Command::Refund(refund) if refund.extension.ignores_write_offs => {
                 Feature::PinnedResults.version()
             }
@@ -361,6 +364,7 @@ impl Command {
             Command::Refund(refund) => {
                 refund.id = RefundId::default();
                 refund.extension.ignores_write_offs = false;
+                refund.extension.is_amount_expected = false;
             }
             Command::CancelFreeOrder(cancel) => cancel.refund = RefundId::default(),
             Command::ReturnUnits(return_units) => return_units.id = ReturnId::default(),

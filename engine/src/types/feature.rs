@@ -196,6 +196,8 @@ features! {
         MatchedReturns,
         /// A node can ask whether an idempotency key is used, so that its limits need not refuse a retry.
         UsedKeys,
+        /// A refund can require that it comes to the amount that its sender has seen.
+        ExpectedRefunds,
     }
 }
 

@@ -25,6 +25,11 @@ pub(super) fn to_refund(body: Valid<RefundBody>, order: OrderId) -> Result<Refun
         ));
     }
 
+    if body.amount.is_some() && body.expected_amount.is_some() {
+        return Err(Problem::invalid_request("provide at most one of `amount` and `expected_amount`"));
+    }
+
+    let is_amount_expected = body.expected_amount.is_some();
     let lines = body.lines.map(|lines| {
         let units = lines.into_iter().map(|line| (line.product_id, line.quantity)).collect();
         Box::new(RefundLines { units, amount_step: 1 })
@@ -33,8 +38,8 @@ pub(super) fn to_refund(body: Valid<RefundBody>, order: OrderId) -> Result<Refun
         id: ids::new_refund_id(order.shard()),
         order,
         lines: OmittedIfDefault(lines),
-        amount: body.amount,
-        extension: RestockOptions { exact_units, ignores_write_offs: false },
+        amount: body.amount.or(body.expected_amount),
+        extension: RestockOptions { exact_units, ignores_write_offs: false, is_amount_expected },
         restock: body.restock.unwrap_or(restocks_any),
     })
 }

@@ -90,7 +90,7 @@ async fn preview_refund(PathId(id): PathId<OrderId>, mut request: ApiRequest) ->
     }
     let preview = line_refunds::preview(&order, &refunds, &refund, rules)?;
 
-    let amount = refund.amount.unwrap_or(preview.amount);
+    let amount = refund.amount.filter(|_| !refund.extension.is_amount_expected).unwrap_or(preview.amount);
     let is_only_an_amount = refund.lines.is_none() && amount < preview.refundable_amount;
     if amount > preview.refundable_amount || (is_only_an_amount && amount == 0) {
         return Err(Refusal::Invalid(InvalidField::Amount { expected: preview.refundable_amount }).into());

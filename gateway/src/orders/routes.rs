@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{Refund, ReturnOptions, ReturnUnits};
 use engine::view::{CaptureStatus, OrderStatus, OrderView};
-use engine::{Command, OmittedIfDefault, OrderId, Query, RefundId, ShardResponse};
+use engine::{Command, Feature, OmittedIfDefault, OrderId, Query, RefundId, ShardResponse};
 
 use super::refund_body::to_refund;
 use crate::backend_api::ids;
@@ -57,7 +57,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .request_body::<RefundBody>()
         .json_response::<RefundJson>(202, "Returns the refund, which may still be pending.")
         .response_headers(&[("Location", "The path of the refund."), REPLAYED_HEADER_DOC])
-        .error_codes(&[ErrorCode::Conflict])
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::PreconditionFailed])
         .register(table, RouteCategory::SharedChange, create_refund);
 
     get("/v1/refunds/{id}", "get_refund", "Retrieve a refund")
@@ -121,6 +121,8 @@ async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) 
         set_amount_step(&context, &order, &mut refund);
     }
     context.pin_refund(shard, &mut refund);
+    // Older rules cannot check the amount, but they pay no other.
+    refund.extension.is_amount_expected &= context.has(Feature::ExpectedRefunds, shard);
 
     let command = Command::Refund(refund);
     let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;

@@ -199,8 +199,12 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Refund { id, lines, amount, restock, restocked_lines, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let mut body =
-                RefundBody { amount, restock: restocked_lines.is_empty().then_some(restock), lines: None };
+            let mut body = RefundBody {
+                amount,
+                expected_amount: None,
+                restock: restocked_lines.is_empty().then_some(restock),
+                lines: None,
+            };
             if !lines.is_empty() {
                 let order =
                     connection.api_client()?.call(ApiRequest::get(order_path(&id, ""))).await?.json()?;

@@ -124,6 +124,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::PacedShuffles => rules_7::paced_shuffles(case).await,
         Feature::MatchedReturns => rules_8::matched_returns(case).await,
         Feature::UsedKeys => rules_8::used_keys(case).await,
+        Feature::ExpectedRefunds => rules_8::expected_refunds(case).await,
     }
 }
 

@@ -35,3 +35,12 @@ pub(super) async fn used_keys(case: &Case<'_>) {
     .await;
     case.expect(&json!(case.cluster.api.call(1, &hold).await.status), json!([429, 201]));
 }
+
+pub(super) async fn expected_refunds(case: &Case<'_>) {
+    let refunds = format!("POST {}/refunds", case.order(json!({})).await);
+    let outdated = case.call(&refunds, json!({"expected_amount": 1000})).await;
+    case.expect(&json!([outdated.status, outdated.body["amount"]]), json!([[202, 1000], [412, 1190]]));
+
+    let rest = if case.is_active { 1190 } else { 190 };
+    assert_eq!(case.ok(&refunds, json!({"expected_amount": rest})).await["amount"], rest);
+}

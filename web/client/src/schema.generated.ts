@@ -4717,6 +4717,11 @@ export interface components {
              * @description The default is the share of `lines`, or else all that is left.
              */
             amount?: number | null;
+            /**
+             * Format: int64
+             * @description Instead of `amount`, the default that you have shown. The refund fails with 412 if the order has changed it.
+             */
+            expected_amount?: number | null;
             /** @description The units to refund. They are no longer to be shipped. */
             lines?: components["schemas"]["RefundLineRequest"][] | null;
             /** @description Whether the units go back on sale. Units that were returned earlier can count as some of them. */
@@ -6163,7 +6168,7 @@ export interface operations {
     list_events: {
         parameters: {
             query?: {
-                /** @description The event types to return, separated by commas. The default is `product`, `adjustment`, `reservation`, `order` and `refund`; the other types must be requested. */
+                /** @description The event types to return, separated by commas. The default is all but `withdrawal`, `admission`, `offer`, `draw_win` and `draw_loss`. */
                 types?: string;
                 /** @description The maximum number of objects to return. */
                 limit?: number;

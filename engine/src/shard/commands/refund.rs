@@ -8,7 +8,7 @@ use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_N
 use crate::shard::{Shard, line_refunds};
 use crate::state::orders::order::Order;
 use crate::state::orders::refund::{ProviderRefund, Refund as Record, RefundOrigin};
-use crate::types::command::Refund;
+use crate::types::command::{Refund, RestockOptions};
 use crate::types::view::{CaptureStatus, OrderStatus};
 use crate::types::{
     CommandSuccess, ConflictingStatus, Feature, InvalidField, OrderId, ProviderErrorCode, RefundId, Refusal,
@@ -89,7 +89,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
         amount: 0,
         order: order_slot,
         lines: Vec::new(),
-        restock_options: command.extension.clone(),
+        restock_options: RestockOptions { is_amount_expected: false, ..command.extension.clone() },
         wants_restock: command.restock,
         provider_refund: None,
     };
@@ -97,13 +97,17 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
         return Ok(refund);
     }
 
-    let mut fixed_amount = command.amount;
+    let (mut fixed_amount, expected_amount) =
+        if command.extension.is_amount_expected { (None, command.amount) } else { (command.amount, None) };
     if let Some(lines) = &*command.lines {
         let share = line_refunds::amount_of(&shard.order_view(order_slot), lines, refundable)?;
         fixed_amount = fixed_amount.or(share);
         refund.lines.clone_from(&lines.units);
     }
     refund.amount = fixed_amount.unwrap_or(refundable);
+    if expected_amount.is_some_and(|expected| expected != refund.amount) {
+        return Err(Refusal::AmountMismatch { amount: refund.amount });
+    }
 
     if refund.amount > refundable || (refund.amount == 0 && refundable > 0 && refund.lines.is_empty()) {
         return Err(Refusal::Invalid(InvalidField::Amount { expected: refundable }));

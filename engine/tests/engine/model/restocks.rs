@@ -154,7 +154,11 @@ fn refund(number: u64, units: u32, restock: Restock) -> Refund {
         order: order_id(1),
         lines: OmittedIfDefault(Some(Box::new(lines))),
         amount: None,
-        extension: RestockOptions { exact_units, ignores_write_offs: matches!(restock, Restock::Pinned) },
+        extension: RestockOptions {
+            exact_units,
+            ignores_write_offs: matches!(restock, Restock::Pinned),
+            is_amount_expected: false,
+        },
         restock: !matches!(restock, Restock::No | Restock::Exactly(0)),
     }
 }

@@ -341,7 +341,7 @@ impl Run {
                     lines,
                     amount: None,
                     restock,
-                    extension: RestockOptions { exact_units, ignores_write_offs: false },
+                    extension: RestockOptions { exact_units, ..Default::default() },
                 })
             }
             Step::ConfirmOffer => {

@@ -411,6 +411,10 @@ fn parse_refund(words: &mut Tokenizer<'_>) -> Refund {
     while let Some(word) = words.next_word() {
         match word {
             "amount" => refund.amount = Some(words.parse_amount()),
+            "expecting" => {
+                refund.amount = Some(words.parse_amount());
+                refund.extension.is_amount_expected = true;
+            }
             "restock" => refund.restock = true,
             "pinned" => refund.extension.ignores_write_offs = true,
             "exactly" => refund.extension.exact_units.push(words.parse("units")),

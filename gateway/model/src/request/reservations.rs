@@ -167,6 +167,8 @@ bodies! {
         amount: Option<NonNegative>
             => "an integer in the smallest currency unit, at least 1 unless only units are refunded, or null for the \
                 share of `lines` or the remaining amount",
+        /// Instead of `amount`, the default that you have shown. The refund fails with 412 if the order has changed it.
+        expected_amount: Option<NonNegative> => "an integer in the smallest currency unit",
         /// Whether the units go back on sale. Units that were returned earlier can count as some of them.
         restock: Omittable<bool>,
         /// The units to refund. They are no longer to be shipped.

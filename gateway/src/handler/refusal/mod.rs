@@ -53,7 +53,7 @@ impl From<Refusal> for Problem {
             }
             Refusal::AmountMismatch { amount } => {
                 let detail = format!(
-                    "`expected_amount` does not match: the total is {amount}; show it to the buyer and retry"
+                    "`expected_amount` does not match: the amount is now {amount}; show it and retry"
                 );
                 Problem::new(ErrorCode::PreconditionFailed, detail)
                     .with_extension(ProblemExtension::PaymentTotal(amount))

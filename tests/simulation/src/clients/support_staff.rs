@@ -83,6 +83,7 @@ async fn refund(client: &SimClient, order: OrderId, change_number: u64) {
     let extension = RestockOptions {
         exact_units: Vec::from_iter(is_exact.then_some(u32::from(restock))),
         ignores_write_offs: restock && !is_exact && change_number.is_multiple_of(5),
+        is_amount_expected: false,
     };
     submit(client, order, "refunds", change_number, || {
         let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());

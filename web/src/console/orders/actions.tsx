@@ -75,9 +75,8 @@ function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
             ...(isCart && { product_id: form.values.product_id }),
             ...(form.values.restock_all && { restock_all: true }),
         };
-        await sendOnce(`return:${order.id}`, describeReturn, (options) =>
-            client.returns.create(order.id, body, options),
-        );
+        const change = { name: `return:${order.id}`, shown: [keptUnits(lines)] };
+        await sendOnce(change, describeReturn, (options) => client.returns.create(order.id, body, options));
         onChange();
     }
 
@@ -123,8 +122,10 @@ function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
 
 function ResendDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
     async function submit(): Promise<void> {
-        await sendOnce(`resend:${order.id}`, "The confirmation is on its way", (options) =>
-            client.orders.resendConfirmation(order.id, options),
+        await sendOnce(
+            { name: `resend:${order.id}`, shown: [] },
+            "The confirmation is on its way",
+            (options) => client.orders.resendConfirmation(order.id, options),
         );
         onChange();
     }

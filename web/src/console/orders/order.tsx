@@ -88,7 +88,7 @@ const CAPTURES: Record<Order["capture"], string> = {
     external: "Paid to the shop directly",
 };
 
-const REFUND_COLUMNS: Column<Refund>[] = [
+const refundColumns = (order: Order): Column<Refund>[] => [
     { header: "Amount", cell: (refund) => money(refund.amount, refund.currency) },
     {
         header: "Status",
@@ -103,7 +103,7 @@ const REFUND_COLUMNS: Column<Refund>[] = [
         header: "Units",
         cell: ({ lines }) => lines.length > 0 && <ProductLines items={lines} />,
     },
-    { header: "Back on sale", cell: describeRestock },
+    { header: "Back on sale", cell: (refund) => describeRestock(refund, order) },
     {
         header: "Refunded through",
         cell: (refund) => (refund.source === "provider" ? "The provider's dashboard" : "flashsale"),
@@ -193,7 +193,7 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
                 {refunds.length ? (
                     <Table
                         label="Refunds"
-                        columns={REFUND_COLUMNS}
+                        columns={refundColumns(order)}
                         rows={refunds}
                         rowKey={(refund) => refund.id}
                     />
@@ -298,8 +298,15 @@ function DisputeDetails({ dispute }: { dispute: Dispute }): JSX.Element {
     );
 }
 
-function describeRestock({ restock, lines }: Refund): string {
+function describeRestock({ restock, lines, status }: Refund, order: Order): string {
     if (!restock) return "No";
+    if (status === "failed") {
+        // The bank can send back a refund that has put its units on sale.
+        const hasUnitsOnSale = order.lines.some((line) => line.returned_quantity > 0);
+        return hasUnitsOnSale ? "No, unless it had succeeded first" : "No";
+    }
+
     const units = lines.reduce((sum, line) => sum + (line.restock_quantity ?? 0), 0);
-    return units > 0 ? plural(units, "unit") : "Yes";
+    const text = units > 0 ? plural(units, "unit") : "Yes";
+    return status === "pending" ? `${text}, once it succeeds` : text;
 }

@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { Order, RefundPreview, RefundRequest } from "@flashsale/client";
+import { FlashsaleError, type Order, type RefundPreview, type RefundRequest } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, money, plural } from "../../shared/format";
 import { isUnpaid } from "../../shared/order";
@@ -106,14 +106,26 @@ export function RefundDialog(props: Props): JSX.Element {
             restockQuantities: parseRestock,
         });
         const body = describeUnits(restockQuantities);
-        if (amount !== (body.lines ? preview.data?.amount : share)) body.amount = amount;
+        // Another refund can change the server's default while the dialog is open.
+        const isDefault = amount === (body.lines ? preview.data?.amount : share);
+        body[isDefault ? "expected_amount" : "amount"] = amount;
         const outcome = order.capture === "external" ? "recorded" : "started";
         const success = isCancellation
             ? `Cancelled ${unitsText}`
             : `Refund of ${money(amount, currency)} ${outcome}`;
-        await sendOnce(`refund:${order.id}`, success, (options) =>
-            client.refunds.create(order.id, body, options),
-        );
+        const change = { name: `refund:${order.id}`, shown: [refundable, totalQuantity(left)] };
+        try {
+            await sendOnce(change, success, (options) => client.refunds.create(order.id, body, options));
+        } catch (error) {
+            if (!(error instanceof FlashsaleError && error.code === "precondition_failed")) throw error;
+            props.onChange();
+            throw new Error(
+                "The order has changed, so nothing was refunded. Close this, and check the order.",
+                {
+                    cause: error,
+                },
+            );
+        }
         props.onChange();
     }
 

@@ -120,7 +120,7 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
             ...(allowsShortfall && { allow_shortfall: true, protect_payments: true }),
         };
         const success = `${removes ? "Removed" : "Added"} ${plural(units, "unit")}`;
-        await sendOnce(`stock:${product.id}`, success, (options) =>
+        await sendOnce({ name: `stock:${product.id}`, shown: [total - shortfall] }, success, (options) =>
             client.products.adjustStock(product.id, body, options),
         );
         onChange();
