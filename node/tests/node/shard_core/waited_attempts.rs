@@ -1,7 +1,9 @@
 //! Attempts that arrived before the leader's term.
 
 use engine::command::{Cancel, PutProduct, UpgradeStateMachine};
-use engine::{Command, DurationMillis, Feature, PaymentMode, Query, ReservationId, SaleTerms, ShardResponse};
+use engine::{
+    Command, DurationMillis, Feature, PaymentMode, Query, Refusal, ReservationId, SaleTerms, ShardResponse,
+};
 use node::replica::shard::message::ShardMessage;
 use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
@@ -31,7 +33,11 @@ fn cancel(reservation: ReservationId) -> Command {
 }
 
 fn attempt(shard: &mut ShardHarness) -> LeaderRequest {
-    let op = shard.reserve_op("bob", "k", 1);
+    attempt_for(shard, 1)
+}
+
+fn attempt_for(shard: &mut ShardHarness, quantity: u32) -> LeaderRequest {
+    let op = shard.reserve_op("bob", "k", quantity);
     shard.build_request(op)
 }
 
@@ -56,6 +62,10 @@ fn deliver(shard: &mut ShardHarness, request: LeaderRequest) -> Option<LeaderRep
 
 fn is_fenced(reply: Option<LeaderReply>) -> bool {
     is_not_executed(reply.as_ref(), NotExecutedReason::KeyFenced)
+}
+
+fn is_key_reused(reply: Option<LeaderReply>) -> bool {
+    matches!(reply, Some(LeaderReply::Refused(Refusal::KeyReused)))
 }
 
 #[test]
@@ -90,6 +100,55 @@ fn attempt_is_rejected_if_its_retry_was_refused_in_either_term() {
         }
 
         assert!(is_fenced(deliver(&mut shard, waiting)));
+    }
+}
+
+#[test]
+fn refusal_of_another_body_stops_an_attempt_only_within_its_term() {
+    for has_election in [false, true] {
+        let (mut shard, _) = leader(RULES, 2);
+        let [waiting, larger] = [1, 2].map(|quantity| attempt_for(&mut shard, quantity));
+        assert!(is_sold_out(deliver(&mut shard, larger).as_ref()));
+        if has_election {
+            elect_again(&mut shard);
+        }
+
+        let reply = deliver(&mut shard, waiting);
+        assert!(if has_election { is_done(reply.as_ref(), false) } else { is_fenced(reply) });
+    }
+}
+
+#[test]
+fn key_that_is_granted_after_the_refusal_of_another_body_takes_effect_once() {
+    let (mut shard, hold) = leader(RULES, 2);
+    let [waiting, waiting_copy] = [attempt(&mut shard), attempt(&mut shard)];
+    let [larger, larger_copy] = [attempt_for(&mut shard, 2), attempt_for(&mut shard, 2)];
+    assert!(is_sold_out(deliver(&mut shard, larger).as_ref()));
+    elect_again(&mut shard);
+    assert!(is_done(deliver(&mut shard, waiting).as_ref(), false));
+
+    // The stock and Bob's limit now leave room for a second hold.
+    run(&mut shard, cancel(hold));
+    elect_again(&mut shard);
+    assert!(is_done(deliver(&mut shard, waiting_copy).as_ref(), true));
+    assert!(is_key_reused(deliver(&mut shard, larger_copy)));
+    let larger_retry = attempt_for(&mut shard, 2);
+    assert!(is_key_reused(deliver(&mut shard, larger_retry)));
+    assert_eq!(shard.available_units(), 1);
+}
+
+#[test]
+fn only_the_first_of_two_waiting_bodies_takes_effect() {
+    for quantities in [[1, 2], [2, 1]] {
+        let (mut shard, _) = leader(RULES, 9);
+        let [first, second] = quantities.map(|quantity| attempt_for(&mut shard, quantity));
+        elect_again(&mut shard);
+
+        // The first is still in flight when the second arrives.
+        shard.deliver_request(LeaderRequest { leader_term: shard.leader_term, ..first }, "first");
+        assert!(is_key_reused(deliver(&mut shard, second)));
+        assert!(is_done(shard.replies.get("first"), false));
+        assert_eq!(shard.available_units(), 8 - u64::from(quantities[0]));
     }
 }
 

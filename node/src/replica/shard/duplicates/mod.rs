@@ -12,6 +12,7 @@
 //! A key goes from one row to another within one step of the actor, so a copy always finds it. Only the first row
 //! survives an election. A new leader replaces the second by applying all earlier entries before it serves, and the
 //! third by fencing the requests that were sent before its term, except the attempts that no state has refused since.
+//! Such an attempt passes even if another body with its key was refused, because that body is not a copy of it.
 //!
 //! The keys of a lost batch that may still commit are in no row. Raft reports such a loss when this node has been
 //! deposed or is stopping. For the rest of the term, the short path and rounds refuse nothing. Admission's refusals
