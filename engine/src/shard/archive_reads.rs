@@ -25,16 +25,25 @@ impl Shard {
         self.orders.len()
     }
 
-    /// Returns the number of the records whose memory grows with a sale's crowd.
-    pub fn record_count(&self) -> u64 {
-        let counts = [
+    /// Estimates the memory that the records take on a node while it loads them, without their texts and images.
+    pub fn record_bytes(&self) -> u64 {
+        let small_counts = [
             self.reservations.len(),
             self.orders.len(),
             self.buyers.len(),
-            self.access.entry_count(),
-            self.codes.len(),
+            self.sagas.len(),
+            self.refunds.len(),
+            self.idempotency.len() as usize,
         ];
-        counts.into_iter().sum::<usize>() as u64 + u64::from(self.idempotency.len())
+        let large_counts =
+            [self.access.entry_count(), self.activity.len(), self.idempotency.stored_results_len()];
+
+        // The sizes are measured, with their indexes. A node also builds two views of each product for its cache.
+        let bytes = 64 * self.codes.len()
+            + 144 * small_counts.iter().sum::<usize>()
+            + 256 * large_counts.iter().sum::<usize>()
+            + 1_792 * self.products.len();
+        bytes as u64
     }
 
     /// Returns whether the order with this reservation and payment intent is in memory. The payment

@@ -16,6 +16,7 @@ pub(crate) mod replicas;
 pub mod shard;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+pub mod size;
 pub(crate) mod store;
 
 use std::io;

@@ -18,6 +18,7 @@ use crate::replica::Replica;
 use crate::replica::shard::inbox::ShardInbox;
 use crate::replica::shard::leader::info::LeaderInfo;
 use crate::replica::shard::stats::ShardStats;
+use crate::replica::size::ReplicaSize;
 
 /// The handles of one shard that exist whether or not this node has a replica of the shard. An open replica
 /// uses these same handles, so routing a request does not need to look up the replica.
@@ -131,9 +132,10 @@ impl Replicas {
         self.slots.get(usize::from(shard.0))
     }
 
-    /// Returns the size of the last snapshot of this node's replica, and of the log since.
-    pub fn state_bytes(&self, shard: ShardId) -> u64 {
-        self.get(shard).map_or(0, |replica| replica.stats.state_bytes())
+    /// Returns the size of this node's replica, without its files.
+    pub fn size(&self, shard: ShardId, config: &Config) -> ReplicaSize {
+        let measure = |replica: Arc<Replica>| ReplicaSize::measure(&replica.stats, config.log_cache_bytes);
+        self.get(shard).map(measure).unwrap_or_default()
     }
 
     pub(crate) fn slots(&self) -> &[ReplicaSlot] {

@@ -8,9 +8,9 @@ use super::self_healing::{
     HEAL_TIMEOUT, await_cures, await_obstacle, prepare_with_healing, start_with_load, steps_for,
 };
 
-const MEMORY_LIMIT_ENV: &str = "FLASHSALE__LIMITS__MEMORY_BYTES";
+pub(super) const MEMORY_LIMIT_ENV: &str = "FLASHSALE__LIMITS__MEMORY_BYTES";
 
-fn four_nodes(shard_count: u16) -> ClusterSettings {
+pub(super) fn four_nodes(shard_count: u16) -> ClusterSettings {
     ClusterSettings {
         storage_node_count: 4,
         replica_count: Some(3),
@@ -29,7 +29,7 @@ async fn await_replicas(cluster: &Cluster, counts: [usize; 4]) {
     wait_until(&description, HEAL_TIMEOUT, async || count_replicas(cluster).await == counts).await;
 }
 
-fn restart_with_memory(cluster: &mut Cluster, node: u64, bytes: u64) {
+pub(super) fn restart_with_memory(cluster: &mut Cluster, node: u64, bytes: u64) {
     cluster.kill(&[node]);
     cluster.node(node).set_env(MEMORY_LIMIT_ENV, bytes);
     cluster.start_node(node);

@@ -16,6 +16,7 @@ mod healing_room;
 mod interrupted_replacements;
 mod interrupted_restores;
 mod late_volumes;
+mod move_memory;
 mod new_node_lost;
 mod node_replacement;
 mod refused_replacements;

@@ -18,6 +18,10 @@ pub(crate) struct ActivityLog {
 }
 
 impl ActivityLog {
+    pub(crate) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
     /// Adds an entry, and drops the oldest of a full log. Returns `false` if the log already has its id.
     pub(crate) fn add(&mut self, activity: Activity, state_hash: &mut DigestSum) -> bool {
         if self.by_id.contains_key(&activity.id) {

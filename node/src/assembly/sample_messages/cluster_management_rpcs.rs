@@ -21,7 +21,7 @@ use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
 use crate::cluster::log_doubt::survey::{Answer, LogReport};
 use crate::cluster::log_doubt::{AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, ReplicaInDoubt};
 use crate::cluster::log_time::{LogTimeAction, LogTimeCall, LogTimeReport};
-use crate::cluster::membership::capacity::{Capacity, ReplicaSize};
+use crate::cluster::membership::capacity::Capacity;
 use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
 use crate::cluster::membership::cures::records::{Cure, HealingRecords, RejoinRecord};
 use crate::cluster::membership::cures::state::Obstacles;
@@ -36,6 +36,7 @@ use crate::cluster::view::peer_polling::PollClusterViewCall;
 use crate::cluster::view::report_feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
 use crate::cluster::view::shard_rpc::ConfirmedMembersCall;
 use crate::replica::shard::request::LeaderTerm;
+use crate::replica::size::ReplicaSize;
 
 const VIEW_FEED_CURSOR: FeedCursor = FeedCursor { epoch: 90_000, report_number: 7 };
 
@@ -129,7 +130,7 @@ fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
         is_short_of_memory: true,
         disk_free_bytes: Some(500),
         segment_bytes: 600,
-        replicas: [(2, ReplicaSize { state_bytes: 700, record_count: 9, file_bytes: 800 })].into(),
+        replicas: [(2, ReplicaSize { state_bytes: 700, weight: 9, file_bytes: 800 })].into(),
     };
 
     vec![

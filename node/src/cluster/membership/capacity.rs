@@ -6,10 +6,7 @@ use bincode::{Decode, Encode};
 use raft::types::NodeId;
 
 use crate::cluster::membership::layout::PlannedMove;
-
-/// The most memory that a replica takes for each byte of its [state](ReplicaSize::state_bytes). Without this bound, an
-/// almost empty shard would be charged with a share of what the process needs anyway.
-const MEMORY_PER_STATE_BYTE_MAX: u64 = 8;
+use crate::replica::size::ReplicaSize;
 
 /// What a node uses, and what it has left.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -25,42 +22,18 @@ pub(crate) struct Capacity {
     pub(crate) replicas: BTreeMap<u16, ReplicaSize>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct ReplicaSize {
-    /// The last snapshot, and the log since.
-    pub(crate) state_bytes: u64,
-    /// See [`engine::Shard::record_count`].
-    pub(crate) record_count: u64,
-    /// The journal and the archive.
-    pub(crate) file_bytes: u64,
-}
-
 impl Capacity {
-    fn sum(&self, measure: fn(&ReplicaSize) -> u64) -> u64 {
-        self.replicas.values().map(measure).fold(0, u64::saturating_add)
-    }
-
-    /// Returns the part of the node's memory that `replica` takes, if memory is proportional to `measure`.
-    fn memory_share(&self, replica: &ReplicaSize, measure: fn(&ReplicaSize) -> u64) -> u64 {
-        let share = u128::from(self.memory_used_bytes) * u128::from(measure(replica))
-            / u128::from(self.sum(measure).max(1));
-        u64::try_from(share).expect("a share is at most the whole")
+    fn state_bytes(&self) -> u64 {
+        self.replicas.values().map(|replica| replica.state_bytes).fold(0, u64::saturating_add)
     }
 
     /// Returns what this node's replica of `shard` would take on another node.
     fn demand_of(&self, shard: u16) -> Option<Demand> {
         let replica = self.replicas.get(&shard)?;
-        let ReplicaSize { state_bytes, file_bytes, .. } = *replica;
-
-        // The allocator does not know which shard its memory belongs to. Bytes understate a shard next to one with a long
-        // log, and records understate one with photos, so take the larger share.
-        let by_bytes = self.memory_share(replica, |it| it.state_bytes);
-        let share = by_bytes.max(self.memory_share(replica, |it| it.record_count));
-
         Some(Demand {
-            memory_bytes: share.min(state_bytes.saturating_mul(MEMORY_PER_STATE_BYTE_MAX)),
+            memory_bytes: replica.memory_bytes(),
             // A snapshot is deleted only after its successor is written.
-            disk_bytes: state_bytes.saturating_mul(2).saturating_add(file_bytes),
+            disk_bytes: replica.state_bytes.saturating_mul(2).saturating_add(replica.file_bytes),
         })
     }
 }
@@ -73,13 +46,17 @@ pub(crate) type Capacities = BTreeMap<NodeId, Capacity>;
 pub(crate) struct Margin {
     memory_percent_max: u64,
     free_segments_min: u64,
+    /// Whether the moves have begun, so that a replica on a new node is one that is arriving.
+    is_under_way: bool,
 }
 
 impl Margin {
     /// Leaves room to sell, and for an error in the estimate.
-    pub(crate) const TO_START: Margin = Margin { memory_percent_max: 80, free_segments_min: 8 };
+    pub(crate) const TO_START: Margin =
+        Margin { memory_percent_max: 80, free_segments_min: 8, is_under_way: false };
     /// At these levels, a node refuses holds and drops events early.
-    pub(crate) const TO_GO_ON: Margin = Margin { memory_percent_max: 90, free_segments_min: 4 };
+    pub(crate) const TO_GO_ON: Margin =
+        Margin { memory_percent_max: 90, free_segments_min: 4, is_under_way: true };
 }
 
 #[derive(Clone, Copy, Default)]
@@ -133,10 +110,17 @@ impl Budget<'_> {
         let capacity = self.capacities.get(&node).ok_or(Shortage::Unknown { node })?;
         let mut total = self.taken.get(&node).copied().unwrap_or_default();
 
-        // The node's measurements already include the part that has arrived.
-        let (whole, arrived) = (self.demand_of(shard), capacity.demand_of(shard).unwrap_or_default());
-        total.memory_bytes =
-            total.memory_bytes.saturating_add(whole.memory_bytes.saturating_sub(arrived.memory_bytes));
+        let whole = self.demand_of(shard);
+
+        // The node's memory includes an unknown part of a replica that is arriving, so only the measurement counts then.
+        // A replica that is left from earlier makes no room, because a snapshot is loaded beside it.
+        let is_arriving =
+            self.margin.is_under_way && capacity.replicas.get(&shard).is_some_and(|it| it.state_bytes > 0);
+        if !is_arriving {
+            total.memory_bytes = total.memory_bytes.saturating_add(whole.memory_bytes);
+        }
+
+        let arrived = capacity.demand_of(shard).unwrap_or_default();
         total.disk_bytes =
             total.disk_bytes.saturating_add(whole.disk_bytes.saturating_sub(arrived.disk_bytes));
 
@@ -168,8 +152,7 @@ impl Budget<'_> {
 
         // The node's present replicas need room for their next snapshots too.
         let for_log = capacity.segment_bytes.saturating_mul(self.margin.free_segments_min);
-        let needed_bytes =
-            added.disk_bytes.saturating_add(for_log).saturating_add(capacity.sum(|it| it.state_bytes));
+        let needed_bytes = added.disk_bytes.saturating_add(for_log).saturating_add(capacity.state_bytes());
         match capacity.disk_free_bytes.filter(|&free| free < needed_bytes) {
             Some(free_bytes) => Err(Shortage::Disk { node, needed_bytes, free_bytes }),
             None => Ok(()),

@@ -15,11 +15,12 @@ use tokio::time::Instant;
 
 use crate::base::config::NodeAttributes;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
-use crate::cluster::membership::capacity::{Capacities, Capacity, ReplicaSize};
+use crate::cluster::membership::capacity::{Capacities, Capacity};
 use crate::cluster::membership::change_requests::ChangeError;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::layout::LayoutNode;
 use crate::cluster::membership::status::STATUS_TIMEOUT;
+use crate::replica::size::ReplicaSize;
 
 // Fetches what is needed from the node to plan a cluster change.
 call!(pub(crate) NodeReportCall = 22: () => NodeReport);
@@ -175,14 +176,7 @@ impl MembershipCoordinator {
         let replicas = self.replicas.open_replicas().into_iter().map(|replica| {
             let journal_bytes = replica.event_journal.store.index().stats().bytes;
             let file_bytes = journal_bytes + archive_bytes.get(&replica.shard).copied().unwrap_or(0);
-            (
-                replica.shard.0,
-                ReplicaSize {
-                    state_bytes: self.replicas.state_bytes(replica.shard),
-                    record_count: replica.stats.record_count(),
-                    file_bytes,
-                },
-            )
+            (replica.shard.0, ReplicaSize { file_bytes, ..self.replicas.size(replica.shard, &self.config) })
         });
 
         let (memory_used_bytes, memory_limit_bytes) = self.memory_room.usage();

@@ -123,7 +123,7 @@ fn signal_done(done: oneshot::Sender<()>) {
 impl InventoryActor {
     pub(crate) fn new(mut core: ShardCore<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
         deps.event_journal.record(core.engine_mut());
-        deps.stats.set_state_bytes(deps.snapshot_trigger.state_bytes());
+        deps.stats.record_snapshot(deps.snapshot_trigger.last_snapshot_bytes());
         let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
         InventoryActor {
             core,
@@ -188,7 +188,7 @@ impl InventoryActor {
                     observed.report_applied(self.deps.shard, self.core.hash_history());
                 }
                 self.deps.stats.record_apply(started_at.elapsed(), self.core.last_applied());
-                self.deps.stats.set_state_bytes(self.deps.stats.state_bytes().saturating_add(payload_bytes));
+                self.deps.stats.add_log_bytes(payload_bytes);
                 self.snapshot_if_due(ctx, payload_bytes);
                 signal_done(done_sender);
             }
@@ -210,7 +210,7 @@ impl InventoryActor {
                 self.deps.snapshot_trigger.set_snapshot_bytes(bytes);
                 // A postponed snapshot is reported as empty, but the state is as large as before.
                 if bytes > 0 {
-                    self.deps.stats.set_state_bytes(self.deps.snapshot_trigger.state_bytes());
+                    self.deps.stats.record_snapshot(bytes);
                 }
             }
             InternalWork::Inspect(inspect) => inspect(&self.core),
@@ -409,7 +409,7 @@ impl InventoryActor {
             None
         };
         let engine = self.core.engine_mut();
-        self.deps.stats.set_record_count(engine.record_count());
+        self.deps.stats.set_record_bytes(engine.record_bytes());
         let summary = ShardSummary {
             applied_index,
             extension: SummaryExtension { last_loss_id: engine.recovery().last_loss_id() },

@@ -272,6 +272,10 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
         let shard = self.shard;
         let max_state_machine_version = self.max_state_machine_version;
         let snapshot_bytes = snapshot.file_size();
+
+        // The replica's size tells healing that the load has begun. It would otherwise add the whole estimate to the
+        // memory that the load has already taken, and give back a move that fits.
+        self.inbox.push_work(InternalWork::SnapshotSaved(snapshot_bytes));
         let shard_state =
             blocking::run(move || load_snapshot(shard, &snapshot, max_state_machine_version)).await??;
         self.event_journal.discard_lost(shard_state.recovery().losses().to_vec()).await?;

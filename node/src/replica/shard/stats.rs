@@ -48,8 +48,9 @@ pub struct ShardStats {
     min_wait_us: WindowedMin,
     follower_refusal_count: AtomicU64,
     applied_index: AtomicU64,
-    state_bytes: AtomicU64,
-    record_count: AtomicU64,
+    snapshot_bytes: AtomicU64,
+    log_bytes: AtomicU64,
+    record_bytes: AtomicU64,
     event_sequence: watch::Sender<u64>,
     unproposed_command_count: AtomicU64,
     last_compared_log_index: AtomicU64,
@@ -76,8 +77,9 @@ impl Default for ShardStats {
             min_wait_us: WindowedMin::default(),
             follower_refusal_count: AtomicU64::default(),
             applied_index: AtomicU64::default(),
-            state_bytes: AtomicU64::default(),
-            record_count: AtomicU64::default(),
+            snapshot_bytes: AtomicU64::default(),
+            log_bytes: AtomicU64::default(),
+            record_bytes: AtomicU64::default(),
             event_sequence: watch::Sender::new(0),
             unproposed_command_count: AtomicU64::default(),
             last_compared_log_index: AtomicU64::default(),
@@ -138,22 +140,31 @@ impl ShardStats {
         self.applied_index.store(applied.map_or(0, |log_id| log_id.index), Ordering::Relaxed);
     }
 
-    /// Returns the size of the replica's last snapshot and of the log since, which stands in for that of its state.
-    pub(crate) fn state_bytes(&self) -> u64 {
-        self.state_bytes.load(Ordering::Relaxed)
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
+        self.snapshot_bytes.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_state_bytes(&self, bytes: u64) {
-        self.state_bytes.store(bytes, Ordering::Relaxed);
+    /// Returns the size of the log since the last snapshot was saved.
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.log_bytes.load(Ordering::Relaxed)
     }
 
-    /// See [`engine::Shard::record_count`].
-    pub(crate) fn record_count(&self) -> u64 {
-        self.record_count.load(Ordering::Relaxed)
+    pub(crate) fn record_snapshot(&self, bytes: u64) {
+        self.snapshot_bytes.store(bytes, Ordering::Relaxed);
+        self.log_bytes.store(0, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_record_count(&self, count: u64) {
-        self.record_count.store(count, Ordering::Relaxed);
+    pub(crate) fn add_log_bytes(&self, bytes: u64) {
+        self.log_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// See [`engine::Shard::record_bytes`].
+    pub(crate) fn record_bytes(&self) -> u64 {
+        self.record_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_record_bytes(&self, bytes: u64) {
+        self.record_bytes.store(bytes, Ordering::Relaxed);
     }
 
     pub(crate) fn set_event_sequence(&self, sequence: u64) {

@@ -2,6 +2,9 @@
 //! node past them (I25).
 //!
 //! A limit grows with the shards that its node had at the start, so that only a move can exceed it, and not a sale.
+//!
+//! A simulated node's memory follows from its own estimate, so this checks only the planning.
+//! `tests/e2e/membership/move_memory.rs` checks the estimate against real nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +16,8 @@ use super::simulation::{NodeSlot, Simulation};
 use crate::machine::NodeState;
 use crate::rng::SimRng;
 
-const MEMORY_PER_STATE_BYTE: u64 = 3;
+/// A replica takes this much of its estimate, which errs high.
+const USED_PERCENT: u64 = 75;
 /// The memory of a node without replicas.
 const BASE_MEMORY_BYTES: u64 = 4_096;
 /// With less free space than this many log segments, a node drops events early.
@@ -158,11 +162,12 @@ impl LimitedNode {
 }
 
 fn state_of(node: &Node, shards: &BTreeSet<ShardId>) -> u64 {
-    shards.iter().map(|&shard| node.replicas.state_bytes(shard)).sum()
+    shards.iter().map(|&shard| node.replicas.size(shard, &node.config).state_bytes).sum()
 }
 
 fn memory_of(node: &Node, shards: &BTreeSet<ShardId>) -> u64 {
-    BASE_MEMORY_BYTES + MEMORY_PER_STATE_BYTE * state_of(node, shards)
+    let estimates = shards.iter().map(|&shard| node.replicas.size(shard, &node.config).memory_bytes());
+    BASE_MEMORY_BYTES + estimates.sum::<u64>() * USED_PERCENT / 100
 }
 
 fn shards(sim: &Simulation) -> impl Iterator<Item = ShardId> + use<> {

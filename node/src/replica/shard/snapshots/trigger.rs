@@ -71,11 +71,6 @@ impl SnapshotTrigger {
         self.last_snapshot_bytes
     }
 
-    /// Returns the size of the last snapshot and of the log since it was requested.
-    pub(crate) fn state_bytes(&self) -> u64 {
-        self.last_snapshot_bytes.saturating_add(*self.log_bytes_since_snapshot.borrow())
-    }
-
     pub fn set_snapshot_bytes(&mut self, bytes: u64) {
         self.last_snapshot_bytes = bytes;
     }

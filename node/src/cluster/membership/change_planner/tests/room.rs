@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use super::*;
-use crate::cluster::membership::capacity::{self, ReplicaSize};
+use crate::cluster::membership::capacity;
 use crate::cluster::membership::cures::room::give_back;
+use crate::replica::size::ReplicaSize;
 
 const MIB: u64 = 1 << 20;
 /// The node that dies. In a cluster of four, it holds four of the six shards, like node 1. The others hold five.
@@ -23,7 +24,8 @@ impl Cluster {
 
     fn measure(&mut self, replicas_max: u64) {
         let report = &mut self.cluster_report;
-        let size = ReplicaSize { state_bytes: 20 * MIB, record_count: 1_000, file_bytes: 0 };
+        let size = ReplicaSize { state_bytes: 20 * MIB, weight: 70 * MIB / 128, file_bytes: 0 };
+        assert_eq!(size.memory_bytes(), 100 * MIB);
 
         let measure_node = |node| {
             let shards = (0..).zip(&report.shard_memberships).filter(|(_, members)| members.contains(node));
@@ -175,6 +177,35 @@ fn unfinished_moves_to_a_node_that_runs_short_are_given_back() {
     cluster.capacity_mut(1).memory_used_bytes = 600 * MIB;
     assert_eq!(cluster.give_back(), [1]);
     assert_eq!(cluster.planned_counts(), [5, 1, 6, 6]);
+}
+
+#[test]
+fn replica_that_is_being_loaded_is_not_counted_twice() {
+    let mut cluster = Cluster::with_dead_node(4, 6);
+    cluster.start_change(&EVACUATE);
+    let shard = u16::try_from(cluster.shard_moving_to(3)).expect("a small number");
+
+    let loading = ReplicaSize { state_bytes: 20 * MIB, ..ReplicaSize::default() };
+    cluster.capacity_mut(3).replicas.insert(shard, loading);
+    cluster.capacity_mut(3).memory_used_bytes = 670 * MIB;
+    assert_eq!(cluster.give_back(), [0; 0]);
+
+    cluster.capacity_mut(3).memory_used_bytes = 680 * MIB;
+    assert_eq!(cluster.give_back(), [3]);
+}
+
+#[test]
+fn replica_that_is_left_from_earlier_makes_no_room() {
+    let mut cluster = Cluster::with_dead_node(4, 6);
+    cluster.start_change(&EVACUATE);
+    cluster.complete_change();
+    cluster.start_node(DEAD);
+    cluster.measure(6);
+
+    let replicas = cluster.capacity_mut(1).replicas.clone();
+    cluster.capacity_mut(DEAD).replicas = replicas;
+    cluster.capacity_mut(DEAD).memory_used_bytes = 600 * MIB;
+    cluster.assert_refuses(&heal(Cure::Readmit, DEAD), "would use about 700 MiB");
 }
 
 #[test]
