@@ -368,7 +368,7 @@ impl PublicNames {
             ("draw exclude --domain", "bot.example sale-mailboxes"),
             ("draw clusters", "sale-mailboxes"),
             ("order refund --restock-line", &format!("sale-shared.item=1 --line sale-shared.item=1 {order}")),
-            ("product import --only-stock", "count.csv"),
+            ("product import --only-stock", "count.csv --stock-is on-hand"),
             (
                 "product adjust --protect-payments",
                 "sale-protected.item --on-hand 2 --expected-sold 0 --allow-shortfall --reason count",

@@ -81,10 +81,8 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
     let (_, import_plan) = preview(&fixture, "currency=EUR&stock_is=total", csv).await;
     let message =
         "the price of an existing product changes; if the file is a count, turn on the `only_stock` option";
-    assert_eq!(
-        import_plan["warnings"][0],
-        json!({ "code": "price_changed", "message": message, "rows": [2] })
-    );
+    let warning = json!({ "code": "price_changed", "message": message, "rows": [2] });
+    assert!(import_plan["warnings"].as_array().expect("a list").contains(&warning), "{import_plan}");
     assert!(
         import_plan["invalid"][0]["message"].to_string().ends_with("`payment` option to external or none\""),
         "{import_plan}"

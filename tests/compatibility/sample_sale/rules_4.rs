@@ -388,9 +388,9 @@ pub(crate) async fn verify_sale_continues(api: &Api, sale: &str) {
     assert_eq!(send_as_admin(api, 1, with_code("early")).await.str_field("reason"), "used_up");
 
     let order = find_order(api, sale, "fan").await;
-    let unit = json!({"product_id": format!("{sale}-stream.live"), "quantity": 1});
+    let units = json!({"product_id": format!("{sale}-stream.live"), "quantity": 2});
     let give_back =
-        ApiRequest::post(format!("/v1/orders/{order}/returns")).idempotency_key("unit").body(unit);
+        ApiRequest::post(format!("/v1/orders/{order}/returns")).idempotency_key("unit").body(units);
     RecordedCall::record(api, 1, give_back).await;
     RecordedCall::record(api, 1, refund_request(&order, "rest", json!({"restock": true}))).await;
     assert_eq!(send_as_admin(api, 1, with_code("next")).await.status, 201, "the refund frees the code");

@@ -145,8 +145,8 @@ pub(crate) async fn verify_sale_continues(api: &Api, sale: &str) {
 
     let order = find_order(api, sale, "counts").await;
     for (key, status) in [("last", 201), ("too-many", 400)] {
-        let unit_return =
-            ApiRequest::post(format!("/v1/orders/{order}/returns")).body(json!({"quantity": 1}));
+        let body = json!({"quantity": 1, "restock_all": true});
+        let unit_return = ApiRequest::post(format!("/v1/orders/{order}/returns")).body(body);
         let response = send_as_admin(api, 1, unit_return.idempotency_key(key)).await;
         assert_eq!(response.status, status, "{response:?}");
     }
