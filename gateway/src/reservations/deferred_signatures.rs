@@ -92,7 +92,8 @@ impl<'c> AdmittedBuyerRequest<'c> {
         }
 
         let limiter = &context.limiter;
-        let waited = Duration::from_millis(time::now().since(token.read_at).0);
+        // The difference of two whole milliseconds can be one too many, which would charge part of a further attempt.
+        let waited = Duration::from_millis(time::now().since(token.read_at).0.saturating_sub(1));
         limiter.charge_buyer(token.digest, &attempt.buyer, waited);
         self.suspicion_level = self.suspicion_level.max(limiter.suspicion_level(&attempt.buyer));
         // The token's quota must not show in the response if the buyer's is used up.
