@@ -36,6 +36,7 @@ pub use plan::import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use plan::planner::plan_sheet;
 pub use plan::planner::{ChargeLimits, ClusterState};
 pub use plan::product;
+pub use plan::recount::ambiguous_total;
 pub use report::{Column, CountCoverage, Error, ImportReport, RowError};
 use rows::product_rows::ParsedSheet;
 pub use sheet::delimited::check_list_rows;

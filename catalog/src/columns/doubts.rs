@@ -23,8 +23,10 @@ const VALUE_BYTES_MAX: usize = 64;
 const NAMED_COLUMNS_MAX: usize = 100;
 
 /// Words for yes and no beside those that a field accepts.
-const FLAG_WORDS: &str =
-    "x on off active inactive enabled disabled draft hidden visible sim nao tak nie nee nej";
+const FLAG_WORDS: &str = "x ok on off active inactive enabled disabled draft hidden visible sim nao tak nie nee nej nei ano ne igen nem kylla ei \
+    evet hayır да нет так ні ναι οχι はい いいえ 是 否";
+/// Parts of the headers of quantities.
+const QUANTITY_PARTS: &str = "qty quantit count stock menge bestand anzahl cantidad";
 const FLAG_SIGNS: [char; 6] = ['✓', '✔', '✅', '✗', '✘', '❌'];
 
 /// A column that the user must map or ignore.
@@ -43,7 +45,12 @@ impl<'a> ColumnMap<'a> {
         layout: ColumnLayout,
     ) -> Vec<Doubt<'a>> {
         let samples = sample_values(unread, sheet);
-        let mut doubts = Vec::new();
+        // A count does not read these fields either.
+        let states =
+            ["status", "published", "visibility", "paused"].into_iter().filter(|_| options.only_stock);
+        let states = states.filter_map(|field| self.headers.get(field));
+        let mut doubts = Vec::from_iter(states.filter_map(|header| self.doubt_between_bins(header, sheet)));
+
         for candidate in unread {
             let sample = &samples[&candidate.cell.column];
             let has_mostly = |is_kind: fn(&str) -> bool| {
@@ -54,10 +61,18 @@ impl<'a> ColumnMap<'a> {
             let field = layout.header_aliases().find(|(_, aliases)| is_among(name, aliases)).map(|it| it.0);
             let is_unsupported = layout::UNSUPPORTED_HEADERS.iter().any(|(_, list)| is_among(name, list));
 
-            let is_outside_count = match field {
-                Some(field) => !COUNT_FIELDS.contains(&field),
-                None => harmless::names_price(candidate) || has_mostly(is_price),
-            };
+            let has_prices = || harmless::names_price(candidate) || has_mostly(is_price);
+            let is_harmless = harmless::is_harmless(candidate, layout);
+            if options.only_stock
+                && !is_harmless
+                && !has_prices()
+                && let Some(doubt) = self.doubt_between_bins(candidate.cell, sheet)
+            {
+                doubts.push(doubt);
+                continue;
+            }
+
+            let is_outside_count = field.map_or_else(has_prices, |field| !COUNT_FIELDS.contains(&field));
             if options.only_stock && is_outside_count {
                 continue;
             }
@@ -65,19 +80,14 @@ impl<'a> ColumnMap<'a> {
             let has_known_effect = !options.only_stock || field.is_some();
             let cause =
                 has_known_effect.then(|| self.effect_of_ignoring(candidate, field, sheet, layout)).flatten();
-            let cause = cause.or_else(|| {
-                let may_be_location = options.only_stock
-                    && !harmless::is_harmless(candidate, layout)
-                    && self.differs_between_bins(candidate.cell, sheet);
-                may_be_location.then(|| {
-                    let header = text::abbreviate(&candidate.cell.text);
-                    format!("the column {header:?} differs between the bins of a product, so it may be their location")
-                })
-            });
+            // People write "ok" or a remark where they have nothing to correct.
+            let has_corrections = QUANTITY_PARTS.split(' ').any(|part| name.contains(part))
+                && sample.iter().any(|text| is_number(text));
             let is_doubtful = || {
                 !is_unsupported
-                    && !harmless::is_harmless(candidate, layout)
-                    && has_mostly(|text| is_number(text) || is_flag(text) || is_sale_date(text))
+                    && !is_harmless
+                    && (has_corrections
+                        || has_mostly(|text| is_number(text) || is_flag(text) || is_sale_date(text)))
                     && !field.is_some_and(|field| self.is_settled(field, candidate.cell, sheet))
             };
             if cause.is_some() || is_doubtful() {
@@ -88,15 +98,22 @@ impl<'a> ColumnMap<'a> {
     }
 
     /// A count adds up bins, and must not add those of a location from which the user does not sell.
-    fn differs_between_bins(&self, header: &Cell, sheet: &'a Sheet) -> bool {
+    fn doubt_between_bins(&self, header: &'a Cell, sheet: &Sheet) -> Option<Doubt<'a>> {
+        self.headers.get("bin")?;
         let mut first_values = HashMap::new();
-        self.headers.contains_key("bin")
-            && sheet.rows.iter().any(|row| {
-                let Some(cell) = row.cell(header.column) else { return false };
-                let product = ["sku", "id", "location"].map(|field| self.text(row, field));
-                product[..2] != [None, None]
-                    && *first_values.entry(product).or_insert(&cell.text) != &cell.text
-            })
+        let differs = sheet.rows.iter().any(|row| {
+            let Some(cell) = row.cell(header.column) else { return false };
+            let product = ["sku", "id", "location"].map(|field| self.text(row, field));
+            product[..2] != [None, None] && *first_values.entry(product).or_insert(&cell.text) != &cell.text
+        });
+
+        differs.then(|| {
+            let name = text::abbreviate(&header.text);
+            let cause = format!(
+                "the column {name:?} differs between the bins of a product, so it may be a location that is not for sale"
+            );
+            Doubt { header, cause: Some(cause) }
+        })
     }
 
     /// Returns what leaving out a column with a known header would change. `field` is the one that the header names.

@@ -9,4 +9,4 @@ mod page_layout;
 pub(crate) mod planner;
 pub mod product;
 mod product_index;
-mod recount;
+pub(crate) mod recount;

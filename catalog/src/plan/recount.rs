@@ -17,7 +17,7 @@ const REASON: &str = "catalog import";
 const SHORTFALL: &str = "fewer units exist than are held or sold, so none stay on sale and the rest is a shortfall; \
     add stock, or cancel holds or orders";
 const AMBIGUOUS: &str = "units are sold, and the count does not say whether it includes them, so only those that exist \
-    either way are available";
+    either way are available, until a hold or a restock brings others back";
 const FILL_IN_SOLD: &str = "fill in the sold units that it leaves out, or 0 if it includes all";
 
 /// What a file says about a product's stock.
@@ -68,7 +68,7 @@ pub(crate) fn plan(
             committed - units
         );
         let remedy = if stock.held > 0 { message::HOLDS_WITH_LANES } else { message::ORDERS_WITH_LANES };
-        recount.warnings.push(remedy.after(cause));
+        recount.warnings.push(remedy.about(&product.id, cause));
         units = committed;
         is_on_hand = false;
     }
@@ -118,6 +118,15 @@ pub(crate) fn plan(
     Ok(recount)
 }
 
+/// Returns the units that exist, with the sold ones, for a count that may include any of those.
+///
+/// The available units are those of the lower reading. A shortfall is that of the higher one, so that no buyer loses a
+/// hold by a guess.
+pub fn ambiguous_total(count: i64, held: u64, sold: u64) -> u64 {
+    let [lower, higher] = [0, sold].map(|left_out| left_out.saturating_add_signed(count));
+    lower.max(higher.min(held + sold))
+}
+
 /// What a count makes of the stock.
 struct Reading {
     /// The units that exist, with the sold ones.
@@ -142,13 +151,14 @@ fn read(
             }
             Reading { units: plus_sold(0), is_on_hand: false }
         }
-        (_, Some(expected_sold)) => {
-            if expected_sold > sold {
-                let cause = format!("expected_sold is above the units sold ({sold})");
-                conflict = Some(message::COUNT_AHEAD.about(&sold.to_string(), cause));
-            }
-            Reading { units: plus_sold(expected_sold.min(sold)), is_on_hand: true }
+        (_, Some(expected_sold)) if expected_sold > sold => {
+            let cause =
+                format!("expected_sold is above the units sold ({sold}), so it may count other channels");
+            *doubt = Some(("expected_sold", message::COUNT_AHEAD.about(&sold.to_string(), cause)));
+            let units = ambiguous_total(count.units, stock.held, sold).min(existing_units(stock));
+            return Reading { units, is_on_hand: false };
         }
+        (_, Some(expected_sold)) => Reading { units: plus_sold(expected_sold), is_on_hand: true },
         (_, None) if sold > 0 && (meaning.is_none() || count.has_sold_column) => {
             let error = match count.has_sold_column {
                 true => ("expected_sold", format!("{AMBIGUOUS}; {FILL_IN_SOLD}").into()),
@@ -157,9 +167,7 @@ fn read(
             // A count of nothing includes no sold unit.
             *doubt = (count.units > 0).then_some(error);
 
-            // The available units are those of the lower reading, and a new shortfall is that of the higher one, so
-            // that no buyer loses a hold by a guess.
-            let units = plus_sold(0).max(plus_sold(sold).min(stock.held + sold));
+            let units = ambiguous_total(count.units, stock.held, sold);
             let units_max = if stock.shortfall > 0 { existing_units(stock) } else { u64::MAX };
             Reading { units: units.min(units_max), is_on_hand: false }
         }

@@ -35,6 +35,19 @@ pub(crate) fn read_expected_sold(record: &ProductRecord<'_>) -> Result<Option<u6
         .parse("expected_sold", |text| check_range(number::parse(text, 0, separator)?, 0..=limits::STOCK_MAX))
 }
 
+/// Returns the most units that a row with contradictory or ambiguous quantities can mean.
+pub(crate) fn read_upper_bound(record: &ProductRecord<'_>) -> Option<i64> {
+    if record.check_cells().is_err() || record.columns.location_header("stock").is_some() {
+        return None;
+    }
+
+    let read = |field| {
+        record.parse(field, |text| parse_balance(text, record.decimal_separator(field), record.options))
+    };
+    let quantities: Result<Vec<_>, _> = ["stock", "on_hand", "on_hand_new"].into_iter().map(read).collect();
+    quantities.ok()?.into_iter().max()?
+}
+
 /// Adds the counts of two locations. Units that one lacks are not taken from those that the other has.
 pub(crate) fn add_locations(first: i64, second: i64) -> i64 {
     if first > 0 || second > 0 { first.max(0) + second.max(0) } else { first + second }

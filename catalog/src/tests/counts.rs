@@ -239,6 +239,33 @@ fn bins_are_not_added_while_an_unread_column_may_name_their_location() {
     assert!(error.contains("\"Warehouse\" differs") && !error.contains("Item"), "{error}");
 
     assert_on_hand(&count(&file.replace("Quarantine", "Main"), &products), 55, 0);
+    assert!(try_count(&file.replace("Warehouse", "Status"), ParseOptions::default(), &products).is_err());
+}
+
+#[test]
+fn doubtful_row_fails_and_leaves_no_more_than_it_can_mean() {
+    for (file, row, fragment, most) in [
+        ("sku,Bin,stock\na,A,3\na,B,4\na,Итого,7", 4, "may be a subtotal", 7),
+        ("sku,Qty,Reserved\na,3,1", 2, "may or may not include", 3),
+        ("sku,Qty,On hand\na,10,4", 2, "4 on hand", 10),
+    ] {
+        let products = [product(50, 0, 0)];
+        let plan = count(file, &products);
+        assert_eq!(plan["invalid"][0]["row"], row, "{plan}");
+        assert!(plan["invalid"].to_string().contains(fragment), "{plan}");
+        assert_eq!(outcome(&plan, &products[0]), [most, 0], "{file}");
+    }
+}
+
+#[test]
+fn column_with_a_few_corrections_or_a_foreign_no_is_doubtful() {
+    for file in [
+        "sku,Quantity,Counted Quantity\na,16,as listed\nb,10,as listed\nc,10,4",
+        "sku,Quantity,Показывать\na,16,Нет",
+        "sku,Quantity,表示\na,16,いいえ",
+    ] {
+        assert!(try_count(file, ParseOptions::default(), &[product(50, 0, 0)]).is_err(), "{file}");
+    }
 }
 
 #[test]
@@ -251,6 +278,10 @@ fn only_rows_of_different_bins_are_added() {
         ("A-1,12;A-2,-2", 10),
         ("A-1,3;A-2,3;,6", 6),
         ("1,3;2,4", 7),
+        ("A,3;B,3;Total,6", 6),
+        ("A,3;Sub-total,3", 3),
+        ("A,1;B,1;C,2", 4),
+        ("Front,3;Back,3", 6),
     ] {
         for header in ["Bin", "Bin location", "Lagerplatz"] {
             let file = format!("sku,Location,{header},stock\na,Depot,{}", rows.replace(';', "\na,Depot,"));
@@ -309,9 +340,9 @@ fn count_of_totals_may_leave_a_shortfall_too() {
 fn count_with_a_wrong_expected_sold_fails_and_adds_no_unit() {
     let products = [product(4, 0, 1)];
     for (meaning, fragment) in
-        [(None, "set expected_sold to 1"), (Some(StockMeaning::Total), "1 units are sold")]
+        [(None, "leaves out, at most 1"), (Some(StockMeaning::Total), "1 units are sold")]
     {
-        for (units, available) in [(9, 4), (2, if meaning.is_some() { 1 } else { 2 })] {
+        for (units, available) in [(9, 4), (2, 1)] {
             let options = ParseOptions { stock_meaning: meaning, ..ParseOptions::default() };
             let plan = try_count(&format!("sku,stock,expected_sold\na,{units},2"), options, &products);
             let plan = plan.expect("a plan");

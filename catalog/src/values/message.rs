@@ -145,23 +145,23 @@ remedies! {
         "pass --map \"{}=on_hand\" if it does, or else --ignore their column",
         "map it to on_hand if it does, or else skip their column with the `ignore` option";
     COUNT_OR_CATALOG = "count_or_catalog",
-        "for a count, pass --only-stock; for a catalog, pass --keep-stock, or --stock-is to set the stock too",
+        "for a count, pass --only-stock; for a catalog, pass --keep-stock, or else --stock-is total or on-hand to set the stock too",
         "for a count, turn on the `only_stock` option; for a catalog, turn on the `keep_stock` option, or set the `stock_is` option";
     KEEP_STOCK = "count_or_catalog", "remove --keep-stock", "turn off the `keep_stock` option";
     SOLD_UNITS = "sold_units_ambiguous",
         "pass --stock-is total if it includes all, or --stock-is on-hand if it includes none, or add a column expected_sold with those that it leaves out",
         "set the `stock_is` option to total if it includes all, or to on_hand if it includes none, or add a column expected_sold with those that it leaves out";
     BINS = "bins_needed",
-        "if the rows are bins or lots, name their column with --map \"HEADER=bin\", or else keep one row",
-        "if the rows are bins or lots, read their column as bin with the `map` option, or else keep one row";
+        "if the rows are bins or lots, name their column with --map \"HEADER=bin\"; for warehouses, use =location; or else keep one row",
+        "if the rows are bins or lots, read their column as bin with the `map` option; for warehouses, as location; or else keep one row";
     COUNT_AHEAD = "count_outdated",
-        "count the stock again, and set expected_sold to {}",
-        "count the stock again, and set expected_sold to {}";
+        "set it to the sold units of this product that the count leaves out, at most {}",
+        "set it to the sold units of this product that the count leaves out, at most {}";
     LOWER_SHORTFALL = "shortfall_lowered",
         "check that the missing units exist",
         "check that the missing units exist";
     HOLDS_WITH_LANES = "shortfall_with_lanes",
-        "run `product pause --cancel-holds`, count again, and run `product resume`",
+        "run `product pause {} --cancel-holds`, count again, and resume it",
         "pause it, cancel its holds, count again, and resume it";
     ORDERS_WITH_LANES = "shortfall_with_lanes",
         "supply them later, or refund them without a restock",

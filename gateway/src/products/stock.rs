@@ -95,45 +95,53 @@ async fn adjust_stock(
         return Err(Problem::new(ErrorCode::Conflict, detail));
     }
 
-    let options = options_with_defaults(&context, &body, &as_sent, request.deadline).await?;
-    let adjustment = ChangeStock { extension: options, ..as_sent.clone() };
+    let adjustment = with_defaults(&context, &body, as_sent.clone(), request.deadline).await?;
     // The key covers only what the client has sent, because the defaults can differ for a retry.
-    let key = KeyForCommand { key, command: Box::new(to_command(as_sent)) };
+    let key = KeyForCommand { key, command: Box::new(to_command(as_sent.clone())) };
     let submission = (to_command(adjustment.clone()), key);
-    let output = context.submit_stock_adjustment(&product, change, submission, request.deadline).await?;
+    let output =
+        context.submit_stock_adjustment(&product, adjustment.change, submission, request.deadline).await?;
     let ShardResponse::Adjustment(result) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };
 
-    let json = AdjustmentJson { warnings: warnings(&adjustment, &result.stock), ..(&*result).into() };
+    let json = AdjustmentJson { warnings: warnings(&as_sent, &result.stock), ..(&*result).into() };
     Ok(responses::with_replayed_header(json_response(StatusCode::CREATED, &json), output.replayed))
 }
 
 /// A refused count would leave the old stock on sale. A refused `delta` instead tells its sender that the units are
 /// taken, which a shop that moves them to another channel must learn.
-async fn options_with_defaults(
+async fn with_defaults(
     context: &HandlerContext,
     body: &Valid<StockAdjustmentBody>,
-    as_sent: &ChangeStock,
+    mut adjustment: ChangeStock,
     deadline: Instant,
-) -> Result<RecountOptions, Problem> {
-    let shard = context.shard_of(&as_sent.product);
+) -> Result<ChangeStock, Problem> {
+    let shard = context.shard_of(&adjustment.product);
     if context.has(Feature::CatalogEdits, shard) && !context.has(Feature::ProtectedPayments, shard) {
-        return Ok(as_sent.extension);
+        return Ok(adjustment);
     }
 
-    let deducts_sales = match body.deduct_sales {
-        None if body.on_hand.is_some() => {
-            // A count that leaves out more units than are sold may have a wrong number, so it must add none.
-            let stock = context.read_product(&as_sent.product, deadline).await?.stock;
-            let adds_units = as_sent.counted_total(stock.sold) > Some(stock.counted_total());
-            !(adds_units && body.expected_sold > Some(stock.sold))
+    let mut deducts_sales = body.deduct_sales.unwrap_or(body.on_hand.is_some());
+    if let Some(on_hand) = body.on_hand.filter(|_| body.deduct_sales.is_none()) {
+        // A count that leaves out more units than are sold may include any of them. It is applied only to lower the stock.
+        let stock = context.read_product(&adjustment.product, deadline).await?.stock;
+        if body.expected_sold > Some(stock.sold) {
+            deducts_sales = false;
+            let total = catalog::ambiguous_total(on_hand.cast_signed(), stock.held, stock.sold);
+            if total < stock.counted_total() {
+                adjustment.change = StockChange::Total(total);
+                adjustment.expected_sold = None;
+            }
         }
-        chosen => chosen == Some(true),
-    };
+    }
+
     let allows_shortfall = body.allow_shortfall.unwrap_or(body.delta.is_none());
     let protects_payments = body.protect_payments.unwrap_or(allows_shortfall);
-    Ok(RecountOptions { allows_shortfall, deducts_sales, protects_payments })
+    Ok(ChangeStock {
+        extension: RecountOptions { allows_shortfall, deducts_sales, protects_payments },
+        ..adjustment
+    })
 }
 
 /// Stored idempotency keys cover `AdjustStock` wherever it can express the request.
@@ -154,8 +162,8 @@ fn warnings(adjustment: &ChangeStock, stock: &Stock) -> Vec<String> {
     let sold = stock.sold;
     if let Some(expected) = adjustment.expected_sold.filter(|&expected| expected > sold) {
         warnings.push(format!(
-            "no sale was deducted, because `expected_sold` ({expected}) is above the units sold ({sold}); send the \
-             sold units that the count leaves out"
+            "`expected_sold` ({expected}) is above the units sold ({sold}), so the stock may be wrong; send the sold \
+             units of this product that the count leaves out"
         ));
     }
 
@@ -163,8 +171,11 @@ fn warnings(adjustment: &ChangeStock, stock: &Stock) -> Vec<String> {
         adjustment.counted_total(sold).map_or(0, |total| stock.counted_total().saturating_sub(total));
     if missing > 0 {
         let remedy = match stock.held {
-            0 => "supply them later, or refund them without a restock",
-            _ => "run `flashsale product pause --cancel-holds`, send the count again, and resume the product",
+            0 => "supply them later, or refund them without a restock".to_owned(),
+            _ => format!(
+                "run `flashsale product pause {} --cancel-holds`, send the count again, and resume the product",
+                adjustment.product
+            ),
         };
         warnings.push(format!(
             "the free units are off sale, but {missing} of those that are held or sold do not exist, and a product with \

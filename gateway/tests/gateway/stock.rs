@@ -104,7 +104,7 @@ async fn count_that_leaves_out_more_than_is_sold_adds_no_unit() {
     send_count(&gateway, "higher", higher).await.assert_problem(412, "precondition_failed");
     let lower = json!({ "on_hand": 4, "expected_sold": 40 });
     let first = send_count(&gateway, "lower", lower.clone()).await.assert_status(201);
-    assert_eq!(gateway.stock_counts("phone").await, [5, 4, 0, 1]);
+    assert_eq!(gateway.stock_counts("phone").await, [4, 3, 0, 1]);
 
     // The same count would now add a unit, so it has other defaults.
     adjust_stock(&gateway, "loss", -1).await.assert_status(201);

@@ -9,9 +9,15 @@ use crate::report::{FieldError, ImportReport, RowError};
 use crate::rows::record::ProductRecord;
 use crate::rows::stock;
 use crate::values::cell::Row;
+use crate::values::header::{is_among, normalize_header};
 use crate::values::message;
 
 const REPEATED: &str = "repeats the count of an earlier row, so it is not added";
+const SUBTOTAL: &str = "this row has the sum of the other bins, so it may be a subtotal and is not added; remove the \
+    row, or give its bin a name with a number";
+/// The names of a row that stands for all bins.
+const TOTALS: &str =
+    "total totals subtotal grandtotal sum all gesamt summe zwischensumme alle soustotal totale totaal";
 
 pub(super) struct Merged<'a> {
     pub(super) count: Count,
@@ -33,7 +39,8 @@ pub(super) fn merge_rows<'a>(
     let rows = Vec::from_iter(
         records.iter().filter_map(|record| Some((record, read_row(product, record, report)?))),
     );
-    if report.invalid.len() > earlier_errors {
+    let bounded_rows = rows.iter().filter(|(_, count)| count.is_upper_bound).count();
+    if report.invalid.len() > earlier_errors + bounded_rows {
         return None;
     }
     let Some(&(_, first)) = rows.first() else {
@@ -51,7 +58,8 @@ pub(super) fn merge_rows<'a>(
         let place =
             |field| record.text(field).filter(|it| it.contains(char::is_alphanumeric)).map(str::to_lowercase);
         let bins = locations.entry(place("location")).or_default();
-        let (first_row, first_units) = *bins.entry(place("bin")).or_insert((row, count.units));
+        let bin = place("bin").filter(|name| !is_among(&normalize_header(name), TOTALS));
+        let (first_row, first_units) = *bins.entry(bin).or_insert((row, count.units));
 
         if count.units != first_units {
             let cause = format!("this row has {} units, but row {first_row} has {first_units}", count.units);
@@ -65,9 +73,15 @@ pub(super) fn merge_rows<'a>(
         }
     }
 
+    for bins in locations.values_mut() {
+        if let Some(row) = take_subtotal(bins) {
+            report.reject(row, ("stock", SUBTOTAL.into()));
+        }
+    }
+
     let at_locations = locations.into_values().map(|bins| add_bins(bins, &mut conflicts));
     let mut count = Count { units: at_locations.fold(0, stock::add_locations), ..first };
-    if !conflicts.is_empty() {
+    if !conflicts.is_empty() || bounded_rows > 0 {
         count = Count {
             units: rows.iter().map(|(_, count)| count.units).fold(0, stock::add_locations),
             expected_sold: rows.iter().filter_map(|(_, count)| count.expected_sold).max(),
@@ -80,6 +94,19 @@ pub(super) fn merge_rows<'a>(
         report.reject(row, (field, message.with_effect(&effect)));
     }
     Some(Merged { count, selling_rows })
+}
+
+/// Removes a bin that may be a subtotal in any language, and returns its row. A code such as `C` or `A-3` is a real bin,
+/// which can have that sum by chance.
+fn take_subtotal(bins: &mut Bins) -> Option<usize> {
+    let sum: i64 = bins.values().map(|(_, units)| units).sum();
+    let is_word = |name: &String| name.len() > 2 && !name.contains(char::is_numeric);
+    let (name, _) =
+        bins.iter().find(|(name, (_, units))| 2 * units == sum && name.as_ref().is_some_and(is_word))?;
+
+    let stocked_bins = bins.values().filter(|(_, units)| *units > 0).count();
+    let name = name.clone();
+    (stocked_bins > 2 && !bins.contains_key(&None)).then(|| bins.remove(&name))?.map(|(row, _)| row)
 }
 
 /// A negative bin has had more units booked out than in, so they are missing from another.
@@ -97,7 +124,7 @@ fn add_bins(mut bins: Bins, conflicts: &mut Vec<(usize, FieldError)>) -> i64 {
     units
 }
 
-/// Returns `None` if the row has no quantity, or is rejected.
+/// Returns `None` if the row has no quantity. A rejected row gives an upper bound if it has one.
 fn read_row(product: &ProductJson, record: &ProductRecord<'_>, report: &mut ImportReport) -> Option<Count> {
     let row = record.row.number;
     if let Some(cause) = &record.row.parse_error {
@@ -106,6 +133,7 @@ fn read_row(product: &ProductJson, record: &ProductRecord<'_>, report: &mut Impo
         return None;
     }
 
+    let has_sold_column = record.columns.headers.contains_key("expected_sold");
     let mut warnings = Vec::new();
     let mut read = || -> Result<_, FieldError> {
         record.check_cells()?;
@@ -113,7 +141,7 @@ fn read_row(product: &ProductJson, record: &ProductRecord<'_>, report: &mut Impo
         Ok(stock::read(record, &mut warnings)?.map(|units| Count {
             units,
             expected_sold,
-            has_sold_column: record.columns.headers.contains_key("expected_sold"),
+            has_sold_column,
             is_upper_bound: false,
         }))
     };
@@ -124,6 +152,8 @@ fn read_row(product: &ProductJson, record: &ProductRecord<'_>, report: &mut Impo
     }
     count.unwrap_or_else(|error| {
         report.reject_count(row, &product.id, error);
-        None
+        let units = stock::read_upper_bound(record)?;
+        let expected_sold = stock::read_expected_sold(record).ok().flatten();
+        Some(Count { units, expected_sold, has_sold_column, is_upper_bound: true })
     })
 }
