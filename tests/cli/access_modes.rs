@@ -62,6 +62,8 @@ async fn queue_commands_change_settings_and_remove_or_admit_buyers() {
         run_and_read_queue_settings("queue set shoe --max-active 7"),
         json!([7, 60, 120, true, "Soon"])
     );
+    let repeated = "access queue shoe --max-active 7 --opens-at 2090-11-27T09:00:00Z";
+    assert_eq!(run_and_read_queue_settings(repeated), json!([7, 60, 120, true, "Soon"]));
     fixture.run_expecting("access show shoe", 0, "scheduled, paused");
     fixture.run_json("queue set shoe --admit-per-minute off");
     fixture.run_json("queue message shoe --clear");
@@ -176,7 +178,7 @@ async fn commands_warn_about_effects_that_the_operator_may_not_expect() {
         ("access draw cap --closes-at 2090-01-01T00:00Z", "winners have only 10m to pay"),
         ("access draw cap --closes-at 2090-01-01T00:00Z --offer-seconds 12h", "runners-up have 10m"),
         ("product update cap --offer-seconds 12h", ""),
-        ("access draw cap --closes-at 2090-01-01T00:00Z", ""),
+        ("access draw cap --closes-at 2090-01-01T00:00Z --offer-seconds off", ""),
         ("product pause cap", ""),
         ("access draw cap --closes-at 2090-01-01T00:00Z", "cap is paused"),
         ("product resume cap", ""),
@@ -239,5 +241,9 @@ async fn operator_limits_mailboxes_and_excludes_entrants() {
 
     assert_eq!(enter("email:ann@fans.example").await["status"], "entered");
     assert_eq!(fixture.run_json("draw exclude shoe ann@fans.example")["draw"]["excluded"], 3);
-    fixture.run_expecting("access draw shoe --closes-at 2091-01-01T00:00Z", 0, "can now enter several times");
+    for (flag, is_limited) in [("", true), (" --one-entry-per-mailbox=false", false)] {
+        let draw =
+            fixture.run_json(&format!("access draw shoe --closes-at 2091-01-01T00:00Z{flag}"))["draw"].take();
+        assert_eq!(draw["one_entry_per_mailbox"], is_limited);
+    }
 }

@@ -20,7 +20,7 @@ use jiff::tz::TimeZone;
 use super::product::fields::{now, parse_time};
 use super::time_flags::parse_time_flag;
 use super::url_path::encode_segment;
-use super::{ApiRequest, ConnectionArgs, Error};
+use super::{ApiRequest, ConnectionArgs, Error, Nullable};
 use crate::output;
 
 /// Subcommands of `flashsale access`.
@@ -32,15 +32,14 @@ pub enum Command {
     Open(ModeChangeArgs),
     /// Makes buyers wait in a queue until they are admitted.
     ///
-    /// If the group already has a queue, its buyers keep their places and omitted settings are reset. Use
-    /// `queue set` to change single settings.
+    /// If the group already has a queue, its buyers keep their places and omitted settings keep their values.
     #[command(mut_arg("max_active", |arg| arg.required(true)))]
     Queue {
         #[command(flatten)]
         limits: queue::QueueLimitArgs,
         /// Admit no buyers until `queue resume`.
-        #[arg(long)]
-        paused: bool,
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        paused: Option<bool>,
         #[command(flatten)]
         opening: QueueOrDrawArgs,
         #[command(flatten)]
@@ -48,23 +47,23 @@ pub enum Command {
     },
     /// Gives the units to the winners of a draw that anyone can verify.
     ///
-    /// If the group already has a draw with the same --closes-at and --draw-delay-seconds, its entries are
-    /// kept and omitted settings are reset. So they are if --closes-at moves later while entries are open. Other
-    /// values start a new draw.
+    /// If the group already has a draw, omitted settings keep their values. With the same --closes-at and
+    /// --draw-delay-seconds, its entries are kept. So they are if --closes-at moves later while entries are open.
+    /// Other values start a new draw.
     Draw {
         /// When entries close, in the same forms as --opens-at.
         #[arg(long, value_name = "TIME")]
         closes_at: String,
         /// The time from closing until the public random value that decides the draw is published, such as
-        /// 300 or 5m; 5m if unset.
+        /// 300 or 5m. A new draw uses 5m.
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
         draw_delay_seconds: Option<u64>,
-        /// How long a winner has to pay. Prefer the product's --offer-seconds, which also covers runners-up.
-        #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
-        offer_seconds: Option<u64>,
+        /// How long a winner has to pay, or `off`. Prefer the product's --offer-seconds, which also covers runners-up.
+        #[arg(long, value_name = "DURATION", value_parser = parse_seconds_or_off)]
+        offer_seconds: Option<Nullable<u64>>,
         /// Refuse an email address that differs from an entrant's only by a +tag or Gmail's dots.
-        #[arg(long)]
-        one_entry_per_mailbox: bool,
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        one_entry_per_mailbox: Option<bool>,
         #[command(flatten)]
         opening: QueueOrDrawArgs,
         #[command(flatten)]
@@ -101,7 +100,7 @@ pub struct QueueOrDrawArgs {
     /// The time zone of times without a UTC offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     timezone: Option<TimeZone>,
-    /// A public message for buyers, up to 1000 characters.
+    /// A public message for buyers, up to 1000 characters. An empty one removes it.
     #[arg(long, value_name = "TEXT")]
     message: Option<String>,
 }
@@ -111,8 +110,10 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Show(group) => group.call_and_print(ApiRequest::get(group.api_path("/access"))).await,
         Command::Open(change) => change.send(AccessModeKind::Open, AccessModeBody::default()).await,
         Command::Queue { limits, paused, opening, change } => {
-            let mut body = AccessModeBody { paused: paused.then_some(true), ..limits.into_mode_body() };
-            opening.add_to_body(&mut body, &change.group, "queue").await?;
+            let queue = change.group.current_access().await?.queue;
+            let mut body = limits.into_mode_body(queue.as_ref());
+            body.paused = paused.or(queue.as_ref().map(|it| it.paused));
+            opening.add_to_body(&mut body, "queue", queue.map(|it| (it.opens_at, it.message)))?;
             if opening.opens_at.is_none() {
                 change.group.warn_if_products_open_later().await?;
             }
@@ -126,25 +127,22 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             opening,
             change,
         } => {
+            let closes_at = parse_time_flag("--closes-at", &closes_at, opening.timezone.as_ref())?;
+            let access = change.group.current_access().await?;
+            let draw = access.draw.filter(|_| access.mode == AccessModeKind::Draw);
+            let offer_seconds = offer_seconds.unwrap_or(draw.as_ref().and_then(|it| it.offer_seconds));
             let mut body = AccessModeBody {
-                closes_at: Some(parse_time_flag("--closes-at", &closes_at, opening.timezone.as_ref())?),
-                draw_delay_seconds,
+                closes_at: Some(closes_at),
+                draw_delay_seconds: draw_delay_seconds.or(draw.as_ref().map(|it| it.draw_delay_seconds)),
                 offer_seconds,
-                // An older server refuses the field.
-                one_entry_per_mailbox: one_entry_per_mailbox.then_some(true),
+                one_entry_per_mailbox: one_entry_per_mailbox
+                    .or(draw.as_ref().map(|it| it.one_entry_per_mailbox)),
                 ..AccessModeBody::default()
             };
-            opening.add_to_body(&mut body, &change.group, "draw").await?;
+            opening.add_to_body(&mut body, "draw", draw.map(|it| (it.opens_at, it.message)))?;
             let products = change.group.unended_products().await?;
 
-            let was_limited =
-                change.group.current_draw().await.is_some_and(|draw| draw.one_entry_per_mailbox);
             change.send(AccessModeKind::Draw, body).await?;
-            if was_limited && !one_entry_per_mailbox {
-                output::print_note(
-                    "warning: a mailbox can now enter several times; repeat with --one-entry-per-mailbox",
-                );
-            }
             draw_warnings::print(&change.group.name, &products, offer_seconds);
             Ok(())
         }
@@ -162,11 +160,13 @@ impl GroupArgs {
         self.connection.call_and_print(request, display::format_access_mode).await
     }
 
+    async fn current_access(&self) -> Result<AccessModeJson, Error> {
+        self.connection.api_client()?.call(ApiRequest::get(self.api_path("/access"))).await?.json()
+    }
+
     /// For warnings only, so any failure gives `None`.
     async fn current_draw(&self) -> Option<DrawJson> {
-        let response =
-            self.connection.api_client().ok()?.call(ApiRequest::get(self.api_path("/access"))).await.ok()?;
-        response.json::<AccessModeJson>().ok()?.draw
+        self.current_access().await.ok()?.draw
     }
 
     async fn unended_products(&self) -> Result<Vec<ProductJson>, Error> {
@@ -215,27 +215,23 @@ impl ModeChangeArgs {
 }
 
 impl QueueOrDrawArgs {
-    /// Adds the settings to `body`. Omitting --opens-at means "open now", which cannot be undone. This method
-    /// therefore fails if the flag is omitted while the queue or draw is scheduled to open later.
-    async fn add_to_body(
+    /// Adds the settings to `body`. `current` has the opening and the message of an existing queue or draw.
+    ///
+    /// Omitting --opens-at means "open now", which cannot be undone. This method therefore fails if the flag is omitted
+    /// while the queue or draw is scheduled to open later.
+    fn add_to_body(
         &self,
         body: &mut AccessModeBody,
-        group: &GroupArgs,
         mode: &str,
+        current: Option<(Option<String>, Option<String>)>,
     ) -> Result<(), Error> {
-        body.message = self.message.clone();
+        let (opens_at, message) = current.unwrap_or_default();
+        body.message = self.message.clone().or(message);
         match &self.opens_at {
             Some(text) if text.eq_ignore_ascii_case("now") => {}
             Some(text) => body.opens_at = Some(parse_time_flag("--opens-at", text, self.timezone.as_ref())?),
             None => {
-                let current_access = group
-                    .connection
-                    .api_client()?
-                    .call(ApiRequest::get(group.api_path("/access")))
-                    .await?
-                    .body;
-                let opens_at =
-                    current_access[mode]["opens_at"].as_str().and_then(|time| parse_time(time, None).ok());
+                let opens_at = opens_at.and_then(|time| parse_time(&time, None).ok());
                 if let Some(time) = opens_at.filter(|time| *time > now()) {
                     return Err(Error::Usage(format!(
                         "the {mode} is scheduled; pass --opens-at {time} to keep that time, or --opens-at now"
@@ -245,4 +241,11 @@ impl QueueOrDrawArgs {
         }
         Ok(())
     }
+}
+
+fn parse_seconds_or_off(text: &str) -> Result<Nullable<u64>, String> {
+    if text.eq_ignore_ascii_case("off") {
+        return Ok(None);
+    }
+    parse_seconds(text).map(Some).map_err(|error| error.to_string())
 }

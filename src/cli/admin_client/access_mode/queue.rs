@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU32;
 
+use api_model::QueueJson;
 use api_model::request::{AccessModeBody, Body, QueuePatchBody};
 use clap::Subcommand;
 use serde_json::json;
@@ -82,12 +83,13 @@ pub struct QueueLimitArgs {
 }
 
 impl QueueLimitArgs {
-    pub(super) fn into_mode_body(self) -> AccessModeBody {
+    /// Omitted limits are those of the `current` queue.
+    pub(super) fn into_mode_body(self, current: Option<&QueueJson>) -> AccessModeBody {
         AccessModeBody {
             max_active: self.max_active,
-            admit_per_minute: self.admit_per_minute.flatten(),
-            admission_seconds: self.admission_seconds,
-            max_waiting: self.max_waiting,
+            admit_per_minute: self.admit_per_minute.unwrap_or(current.and_then(|it| it.admit_per_minute)),
+            admission_seconds: self.admission_seconds.or(current.map(|it| it.admission_seconds)),
+            max_waiting: self.max_waiting.or(current.map(|it| it.max_waiting)),
             ..AccessModeBody::default()
         }
     }
