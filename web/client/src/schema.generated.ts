@@ -5142,6 +5142,7 @@ export interface components {
         /**
          * @description Units of an order that were put back on sale.
          * @example {
+         *       "already_restocked_quantity": 0,
          *       "created_at": "2026-12-04T10:15:09.796Z",
          *       "id": "01a2b246-f67c-7001-bc50-929cfa9fada1",
          *       "order_id": "01a2b246-ee72-7001-9893-dd1f1ec90792",

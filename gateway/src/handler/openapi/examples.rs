@@ -166,7 +166,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
     });
     let unit_return = json!({
         "id": "01a2b246-f67c-7001-bc50-929cfa9fada1", "order_id": ORDER_ID, "product_id": PRODUCT_ID, "quantity": 1,
-        "returned_quantity": 1, "created_at": "2026-12-04T10:15:09.796Z",
+        "already_restocked_quantity": 0, "returned_quantity": 1, "created_at": "2026-12-04T10:15:09.796Z",
     });
     let batch_results = json!([
         {"status": 201, "reservation": reservation},
