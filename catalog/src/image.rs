@@ -134,7 +134,8 @@ mod tests {
     #[test]
     fn photo_and_thumbnail_lose_their_metadata() {
         let jpeg = |comment: &[u8]| [b"\xff\xd8", comment, b"\xff\xda\0\x02 scan \xff\xd9"].concat();
-        let (located, clean) = (jpeg(b"\xff\xfe\0\x06home"), jpeg(b""));
+        let located = jpeg(b"\xff\xfe\0\x06home");
+        let clean = jpeg(b"");
         let with_thumbnail = |image: &[u8]| append_thumbnail(image, image).expect("a small file");
 
         assert_eq!(without_metadata(&located).as_ref(), Ok(&clean));

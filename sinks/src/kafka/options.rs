@@ -192,7 +192,7 @@ impl Options {
             _ if !self.topics.is_empty() => self.topics.get(event_type).cloned(),
             _ if OPT_IN_EVENT_TYPES.contains(&event_type) => None,
             INVENTORY_RESERVED => Some(INVENTORY_RESERVED.to_owned()),
-            // Whoever ships the orders must see these, in order with them.
+            // A consumer that ships the orders must see these, in order with them.
             "order_correction" | "sale_cancellation" => self.topic("order"),
             _ => Some(format!("flashsale.{event_type}")),
         }
