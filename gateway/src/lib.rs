@@ -40,7 +40,9 @@ pub use handler::sale_page_config::{
 pub use handler::waiting_page_options::{OwnPage, OwnPages, WaitingPage, WaitingPageOptions};
 pub use http::assets::Assets;
 pub use http::cors::{CorsPolicy, InvalidOrigin};
-pub use http::identity::{ApiTokens, BuyerAuth, EmailSignInConfig, Role, SignInTokens, TokenError, jwt};
+pub use http::identity::{
+    ApiTokens, BuyerAuth, EmailSignInConfig, Role, SignInTokens, TokenError, credential_hash, jwt,
+};
 pub use http::limits::{ForwardedHeader, LimiterConfig, ParseRateError, Rate, TrustedProxies, parse_cidr};
 pub use http::path_id::GATES_PER_CHECK_MAX;
 pub use http::problem::{ErrorCode, ErrorExplanation, UnknownErrorCode};

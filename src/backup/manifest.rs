@@ -125,12 +125,14 @@ impl ManifestShard {
         self.bytes + self.journal_and_archive_files().map(|file| file.bytes).sum::<u64>()
     }
 
+    pub(crate) fn snapshot_entry(&self) -> ManifestEntry {
+        let file = PathBuf::from(&self.file);
+        ManifestEntry { file, bytes: self.bytes, crc32c: self.crc32c, stored_by: self.stored_by.clone() }
+    }
+
     /// Returns all files, starting with the snapshot.
     pub(crate) fn entries(&self) -> impl Iterator<Item = ManifestEntry> {
-        let file = PathBuf::from(&self.file);
-        let stored_by = self.stored_by.clone();
-        let snapshot = ManifestEntry { file, bytes: self.bytes, crc32c: self.crc32c, stored_by };
-        [snapshot].into_iter().chain(self.journal_and_archive_files().cloned())
+        [self.snapshot_entry()].into_iter().chain(self.journal_and_archive_files().cloned())
     }
 
     /// A restore writes to the listed paths, so they must stay inside the shard's directories.

@@ -7,12 +7,13 @@
 //!
 //! Every key contains its writer's backup id, so no backup overwrites what another one lists.
 
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::time::SystemTime;
 
-use engine::UnixMillis;
-use node::backup::restore::BackupFiles;
+use engine::{Shard, ShardId, UnixMillis};
+use node::backup::restore::{self, BackupFiles};
 
 use crate::download::{self, Source};
 use crate::manifest::{ManifestEntry, ManifestNode, ManifestShard, Origin};
@@ -170,6 +171,45 @@ impl<'a> Series<'a> {
             }
         }
         manifest.verify(dir).map(|files| (manifest, files))
+    }
+
+    /// Returns the outline of each shard in its newest intact snapshot after the backup `id`, which has `manifest`.
+    /// Damage is often why an earlier backup is restored, so it is skipped. The snapshots pass through `dir`.
+    pub fn later_outlines(
+        &self,
+        id: &BackupId,
+        manifest: &Manifest,
+        dir: &Path,
+    ) -> Result<Vec<Shard>, Error> {
+        let parts = self.parts()?;
+        let path = dir.join("later.snapshot");
+        let mut outlines = BTreeMap::new();
+
+        for later_id in self.ids()?.iter().rev().take_while(|later| *later > id) {
+            let Ok(later) = self.manifest(later_id)? else { continue };
+            for (shard, (own, later)) in (0..).map(ShardId).zip(manifest.shards.iter().zip(&later.shards)) {
+                let snapshot = later.snapshot_entry();
+                if outlines.contains_key(&shard) || self.check_entry(&snapshot, &parts).is_err() {
+                    continue;
+                }
+                if snapshot == own.snapshot_entry() {
+                    outlines.insert(shard, None);
+                    continue;
+                }
+
+                let mut file = private_files::create_file(&path).map_err(Error::io("create", &path))?;
+                if self.copy_and_check(&snapshot, &mut file, &path)?
+                    && let Ok(outline) = restore::read_outline(&path, shard)
+                {
+                    outlines.insert(shard, Some(outline));
+                }
+                std::fs::remove_file(&path).map_err(Error::io("remove", &path))?;
+            }
+            if outlines.len() == manifest.shards.len() {
+                break;
+            }
+        }
+        Ok(outlines.into_values().flatten().collect())
     }
 
     /// Copies a stored file to `target`, which errors call `path`. Returns whether its checksum matches.

@@ -5,10 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use engine::operator::Revocation;
-use engine::{Query, ShardResponse, codec};
+use engine::{Query, ShardResponse, UnixMillis, codec};
 use gateway::ApiTokens;
 use gateway::backend_api::OPERATOR_SHARD;
 use node::Node;
+use node::replica::shard::clock::ClockReading;
 use raft::disk::Disk;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -33,6 +34,10 @@ pub(super) fn follow_revocations(
         Vec::new()
     });
     tokens.revoke(&saved);
+    let revoked_at = UnixMillis(ClockReading::now().wall_ms);
+    for &credential in &node.repeated_revocations {
+        tokens.revoke(&[Revocation { credential, revoked_at, expires_at: None }]);
+    }
 
     async move {
         loop {

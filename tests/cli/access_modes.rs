@@ -175,10 +175,7 @@ async fn commands_warn_about_effects_that_the_operator_may_not_expect() {
     .await;
     fixture.run_json("product put cap --name Cap --price 100 --currency EUR --stock 1 --payment external");
     for (command_line, warning) in [
-        ("access draw cap --closes-at 2090-01-01T00:00Z", "winners have only 10m to pay"),
-        ("access draw cap --closes-at 2090-01-01T00:00Z --offer-seconds 12h", "runners-up have 10m"),
-        ("product update cap --offer-seconds 12h", ""),
-        ("access draw cap --closes-at 2090-01-01T00:00Z --offer-seconds off", ""),
+        ("access draw cap --closes-at 2090-01-01T00:00Z", ""),
         ("product pause cap", ""),
         ("access draw cap --closes-at 2090-01-01T00:00Z", "cap is paused"),
         ("product resume cap", ""),

@@ -91,6 +91,9 @@ fn gate_defaults(release: Release) -> Value {
     let added_in_0_5 = json!({
         "guest_requests_per_minute": 600, "bypass_well_known": true, "link_origins": true,
         "keep_place_seconds": 3600, "challenge_percent": 10,
+        // The changelog has the upgrade step for these.
+        "silence_grace_seconds": 60, "max_missed_turns": 2, "count_absent": true,
+        "well_known_requests_per_minute": 600, "fail_open_per_minute": 600,
     });
     if release.rules >= 5 { merge(&of_0_4, &added_in_0_5) } else { of_0_4 }
 }

@@ -124,7 +124,11 @@ async fn shortfall_stops_checkouts_and_is_reported_until_the_sale_ends() {
 
     assert!(cluster.run_cli(&NODE_IDS, "sale report shoe").await.stdout.contains("1 of shoe"));
     let packing_list = cluster.run_cli(&NODE_IDS, "order export --preset packing-list").await.stdout;
-    assert_eq!(packing_list.lines().filter(|row| row.ends_with(",\"1\",\"\"")).count(), 2, "{packing_list}");
+    assert_eq!(
+        packing_list.lines().filter(|row| row.ends_with(",\"1\",\"\",\"\"")).count(),
+        2,
+        "{packing_list}"
+    );
     let stats = ApiRequest::get("/v1/stats").with_admin_token();
     wait_until("the statistics have the shortfall", TIMEOUT, async || {
         api.call(1, &stats).await.body["sale"]["stock"]["shortfall"] == 1

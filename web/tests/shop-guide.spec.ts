@@ -149,7 +149,8 @@ async function sell(
 
     await shop.follow("flashsale order export");
     const records = (csv: string) => csv.trim().split("\n").slice(1);
-    expect(records(readFileSync(shop.path("packing.csv"), "utf8"))).toHaveLength(2);
+    // Both orders were paid with test keys.
+    expect(records(readFileSync(shop.path("packing.csv"), "utf8"))).toEqual([]);
     expect(records(await shop.run("flashsale order export --group hoodie 2>/dev/null"))).toEqual(
         Array(2).fill(expect.stringMatching(/"63.90".*"captured".*terms_accepted_at.*"19","10.20"/)),
     );

@@ -25,7 +25,7 @@ pub(crate) struct ApplyContext<'a> {
     /// The number of reservation events emitted so far.
     pub(crate) reservation_event_count: u32,
     /// The marks in the latest event of the order that [`ApplyContext::announcing_marks`] watches.
-    pub(crate) announced_marks: OrderMarks,
+    pub(crate) announced_marks: (OrderMarks, bool),
 }
 
 /// The object that a command's idempotency record refers to.
@@ -57,7 +57,7 @@ impl<'a> ApplyContext<'a> {
             is_key_reused: false,
             buyer_hash: None,
             reservation_event_count: 0,
-            announced_marks: OrderMarks::default(),
+            announced_marks: Default::default(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Refunds of single units of an order.
 //!
-//! Units leave the packing list when their refund starts, and come back if it fails. They go back on sale only once it
+//! Units leave the packing list when their refund starts, and are due again if it fails. They go back on sale only once it
 //! has succeeded. A return and a refund with restock in one line are taken to concern the same units, so none is
 //! restocked twice. A refund without restock is taken to be for another unit, such as a broken one. No guess is needed
 //! for a refund that says how many units go back on sale, or for a return that says that all do.

@@ -59,8 +59,7 @@ pub(super) fn create_token(ctx: &mut ApplyContext<'_>, token: &StaffToken) -> Ha
     if all.iter().any(|old| old.credential == token.credential) {
         return OK_NO_RESPONSE;
     }
-    let valid =
-        Vec::from_iter(all.iter().filter(|old| ctx.shard.revocations.revoked_at(&old.credential).is_none()));
+    let valid = Vec::from_iter(ctx.shard.valid_staff_tokens());
     // Unicode's case tables change between releases, so the gateway compares the other letters.
     if valid.iter().any(|old| old.name.eq_ignore_ascii_case(&token.name)) {
         return Err(Refusal::Conflict(ConflictingStatus::TokenNameTaken));
@@ -73,8 +72,23 @@ pub(super) fn create_token(ctx: &mut ApplyContext<'_>, token: &StaffToken) -> Ha
 }
 
 impl Shard {
+    pub fn valid_staff_tokens(&self) -> impl Iterator<Item = &StaffToken> {
+        self.staff_tokens
+            .all()
+            .iter()
+            .filter(|token| self.revocations.revoked_at(&token.credential).is_none())
+    }
+
+    /// Leaves out the revoked sessions.
+    pub fn revoked_tokens(&self) -> impl Iterator<Item = CredentialHash> {
+        self.revocations.to_vec().into_iter().filter(|it| it.expires_at.is_none()).map(|it| it.credential)
+    }
+
     pub(super) fn staff_token_page(&self, skipped: usize) -> Vec<(StaffToken, Option<UnixMillis>)> {
+        // A node reads its own replica, and must not accept a token until the first leader after a restore revokes it.
+        let restored_at = self.recovery.backup_time.filter(|_| self.recovery.awaits_init);
         let page = self.staff_tokens.all().iter().skip(skipped).take(STAFF_TOKENS_PER_PAGE);
-        page.map(|token| (token.clone(), self.revocations.revoked_at(&token.credential))).collect()
+        page.map(|token| (token.clone(), self.revocations.revoked_at(&token.credential).or(restored_at)))
+            .collect()
     }
 }

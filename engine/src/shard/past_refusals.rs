@@ -204,6 +204,7 @@ impl Command {
             | Command::RequestWithdrawal(..)
             | Command::EditOrder(..)
             | Command::SetOrderNote(..)
+            | Command::ClearOrder(..)
             | Command::ResendConfirmation(_)
             // These change only the stock of products with lanes.
             | Command::SendUnits(_)

@@ -16,7 +16,7 @@ use crate::state::state_hash;
 use crate::state::state_hash::cas_value_digest;
 use crate::state::timers::TimerKey;
 use crate::types::command::CasRegister;
-use crate::types::{AccountName, ReservationId, UnixMillis};
+use crate::types::{AccountName, Feature, ReservationId, UnixMillis};
 
 impl Shard {
     /// Returns the key under which a buyer's units of `product` are counted against the per-buyer limits.
@@ -164,7 +164,17 @@ impl Shard {
         let old_sync_request = self.orders.at(slot).pending_sync_request();
         self.stats.remove_order(self.orders.at(slot), &self.products);
         let old_tax = self.orders.at(slot).tax_total();
-        self.orders.change(slot, change);
+        let was_held_back = self.has(Feature::Clearances) && !self.orders.at(slot).is_free_to_ship();
+        let now = self.now;
+        self.orders.change(slot, |order| {
+            change(order);
+            if was_held_back
+                && order.is_free_to_ship()
+                && let Some(payment) = &mut order.provider_payment
+            {
+                payment.marks.shipping_mut().clearance = payment.marks.shipping().clearance.granted(now);
+            }
+        });
         self.count_tax_change(slot, old_tax);
         self.note_order_change(slot);
         self.stats.add_order(self.orders.at(slot), &self.products);

@@ -7,6 +7,7 @@
 use super::Shard;
 use super::commands::{stock_lanes, upgrade_state_machine};
 use super::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::containers::hashing;
 use crate::lanes::LaneReset;
 use crate::state::orders::saga::PaymentAttempt;
 use crate::state::products::stock_lane::Lane;
@@ -18,7 +19,7 @@ use crate::types::limits::{DUE_TIMERS_MAX, LOSSES_MAX, RESTORED_PAYMENT_GRACE};
 use crate::types::recovery::Loss;
 use crate::types::saga::{PaymentTask, PaymentTaskStep, ShopId};
 use crate::types::{
-    Batch, Command, EventPayload, Feature, InvalidField, Recovery, Refusal, Stock, UnixMillis,
+    Batch, BuyerId, Command, EventPayload, Feature, InvalidField, Recovery, Refusal, Stock, UnixMillis,
 };
 
 /// The state machine version that every build supports which can load a restored shard.
@@ -108,11 +109,51 @@ impl Shard {
         self.products.flush_digests(&mut self.digest);
     }
 
-    /// Returns the commands of a leader's first batch. Nodes may have been restored with different options, so
-    /// the log decides whether the shard stays paused.
-    pub fn init_commands(&self, secret: [u8; 16]) -> Vec<Command> {
-        let resume = (self.recovery.awaits_init && !self.is_paused()).then_some(Command::ResumeShard);
-        [Command::InitShard(InitShard { secret })].into_iter().chain(resume).collect()
+    /// Returns the first commands of a new or restored shard's leader. Nodes may have been restored with different
+    /// options, so the log decides whether the shard stays paused, and which `repeats` of later backups come before that.
+    ///
+    /// No staff token outlasts a restore, because the backup cannot know which ones were revoked since.
+    pub fn init_commands(&self, secret: [u8; 16], repeats: &[Command]) -> Vec<Command> {
+        let mut commands = vec![Command::InitShard(InitShard { secret })];
+        if self.recovery.awaits_init {
+            commands.extend(self.valid_staff_tokens().map(|token| Command::Revoke(token.credential, None)));
+            let is_supported =
+                |it: &&Command| it.required_state_machine_version() <= self.state_machine_version;
+            commands.extend(repeats.iter().filter(is_supported).cloned());
+            commands.extend((!self.is_paused()).then_some(Command::ResumeShard));
+        }
+        commands
+    }
+
+    /// Returns the time of the last sign-out of all buyers, or 0.
+    pub fn signed_out_at(&self) -> UnixMillis {
+        self.sign_ins.revoked_until()
+    }
+
+    /// Returns the buyers that an erasure would find in memory, some of them several times. It costs a copy of each id.
+    pub fn known_buyers(&self) -> Vec<BuyerId> {
+        let mut buyers = Vec::from_iter(self.buyers.snapshot().iter().cloned());
+        buyers.extend(self.access.snapshot().entries.iter().map(|entry| entry.buyer.clone()));
+        buyers.extend(self.sign_ins.snapshot().iter().map(|sign_in| sign_in.request.buyer.clone()));
+        buyers
+    }
+
+    /// Returns whether the buyer has reserved something since the last restore. It scans the reservations.
+    pub fn has_reserved_since_restore(&self, buyer: &BuyerId) -> bool {
+        let (Some(hash_key), Some(backup_time)) = (&self.hash_key, self.recovery.backup_time) else {
+            return false;
+        };
+        let Some(slot) = self.buyers.find(hashing::hash_text(hash_key, buyer), buyer) else { return false };
+
+        // An order outlasts its reservation, but can also come from a payment that the backup had in progress.
+        self.reservations
+            .snapshot()
+            .iter()
+            .any(|hold| hold.buyer_slot == slot && hold.created_at > backup_time)
+            || self
+                .orders
+                .of_buyer(slot)
+                .any(|order| self.orders.at(order).reservation.timestamp_ms() > backup_time.0)
     }
 
     /// Gives a restored shard its identity if `batch` initializes the shard, and returns whether it does.

@@ -202,10 +202,13 @@ impl SnapshotLoader {
     /// Like [`SnapshotLoader::feed`], but keeps only what a backup must know about a snapshot, so that memory
     /// does not grow with the reservations and orders.
     pub fn feed_outline(&mut self, chunk: &[u8]) -> Result<(), Error> {
-        use SnapshotSection::{ArchiveFiles, Consumers, Header, Lanes, Products, Recovery, Tombstones};
+        use SnapshotSection::{
+            ArchiveFiles, Consumers, Header, Lanes, Products, Recovery, Revocations, SignInRevocation,
+            StaffTokens, Tombstones,
+        };
         match codec::decode(chunk)? {
             Header(_) | Recovery(_) | Products(_) | Lanes(_) | Consumers(_) | ArchiveFiles(_)
-            | Tombstones(_) => self.feed(chunk),
+            | Tombstones(_) | Revocations(_) | SignInRevocation(_) | StaffTokens(_) => self.feed(chunk),
             _ => Ok(()),
         }
     }

@@ -14,6 +14,7 @@ use crate::state::access::access_list::{AccessEntry, AccessKind, AccessList, Pri
 use crate::state::optional_fields::PurchaseDetails;
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::limits::RECORD_RETENTION;
+use crate::types::marks::Clearance;
 use crate::types::view::RefundStatus;
 use crate::types::{DurationMillis, UnixMillis};
 
@@ -166,6 +167,13 @@ impl Rewind {
             S::Storefront(view) => {
                 self.correct_all(Arc::make_mut(view).images.values_mut().map(|image| &mut image.uploaded_at));
             }
+            S::ProviderPayments(rows) => {
+                for shipping in rows.iter_mut().filter_map(|row| row.payment.marks.shipping.as_mut()) {
+                    if let Clearance::First(time) | Clearance::Repeated(time) = &mut shipping.clearance {
+                        self.correct(time);
+                    }
+                }
+            }
             S::Revocations(rows) => self.correct_all(rows.iter_mut().map(|row| &mut row.revoked_at)),
             // A cursor that was ahead has skipped events, so the poller must list all that the provider still has.
             S::ProviderCursors(cursors) => cursors.clear(),
@@ -189,7 +197,6 @@ impl Rewind {
             | S::NextAccessList(_)
             | S::NextCodeSet(_)
             | S::Outbox(_)
-            | S::ProviderPayments(_)
             | S::Quotas(_)
             | S::Sale(_)
             | S::StaffTokens(_)

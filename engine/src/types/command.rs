@@ -9,7 +9,7 @@ use super::cart::ReserveExtras;
 use super::feature::Feature;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
-use super::marks::PaymentMarks;
+use super::marks::{ClearableReason, PaymentMarks};
 use super::metadata::Metadata;
 use super::money::Money;
 use super::operator::{Activity, CredentialHash, RecordedCommand, StaffToken};
@@ -134,7 +134,12 @@ pub enum Command {
     /// Records a refund whose outcome is unknown as failed, so that its amount can be refunded again.
     AbandonRefund(OrderId, RefundId),
     CreateSale(Box<CreateSale>),
+    /// Ends a reason not to ship an order.
+    ClearOrder(OrderId, ClearableReason),
 }
+
+// Every attempt is copied as a command, so a larger variant must be boxed.
+const _: () = assert!(size_of::<Command>() <= 128);
 
 /// Records a [`Loss`](super::recovery::Loss), unless the shard knows its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

@@ -181,6 +181,7 @@ impl Command {
             Command::CreateToken(_) => Feature::StaffTokens.version(),
             Command::SetOrderNote(..) => Feature::OrderNotes.version(),
             Command::ResendConfirmation(_) => Feature::ResentConfirmations.version(),
+            Command::ClearOrder(..) => Feature::Clearances.version(),
             Command::RecordLoss(_) => Feature::LossNotices.version(),
             Command::AbandonRefund(..) => Feature::UnknownRefunds.version(),
             Command::InitShard(_)
@@ -256,6 +257,7 @@ impl Command {
             },
             Command::EditOrder(order, _)
             | Command::SetOrderNote(order, _)
+            | Command::ClearOrder(order, _)
             | Command::ResendConfirmation(order) => {
                 CommandPolicy { required_object: Some(RequiredObject::Order(*order)), ..default_policy }
             }
@@ -440,6 +442,7 @@ impl Command {
             | Command::Storefront(_)
             | Command::CreateToken(_)
             | Command::SetOrderNote(..)
+            | Command::ClearOrder(..)
             | Command::AbandonRefund(..)
             | Command::EraseBuyer(_) => {}
         }

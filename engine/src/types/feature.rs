@@ -198,6 +198,10 @@ features! {
         UsedKeys,
         /// A refund can require that it comes to the amount that its sender has seen.
         ExpectedRefunds,
+        /// A failed refund is a reason not to ship, staff can clear a reason, and an order records when its last one ended.
+        Clearances,
+        /// A new gate limits its leniency, and a draw's winners and runners-up have twelve hours to pay by default.
+        SafeDefaults,
     }
 }
 

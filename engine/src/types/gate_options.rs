@@ -35,7 +35,7 @@ pub struct GateOptions {
 }
 
 extension! {
-    /// The options of rules 6. A new gate has them all off.
+    /// The options of rules 6.
     pub struct GateOptionsExtension {
         /// The origins at and below this domain share one cookie.
         1 => pub cookie_domain: Option<UrlPart>,
@@ -98,8 +98,21 @@ impl GateOption {
 }
 
 impl GateOptions {
-    pub(crate) fn of_new_gate() -> GateOptions {
+    pub(crate) fn of_new_gate(state_machine_version: u16) -> GateOptions {
+        let limits = GateOptionsExtension {
+            cookie_domain: None,
+            silence_grace: Some(DurationMillis::from_secs(60)),
+            missed_turns_max: Some(2),
+            counts_absent: true,
+            well_known_requests_per_minute: Some(600),
+            fail_open_per_minute: Some(600),
+        };
         GateOptions {
+            extension: if Feature::SafeDefaults.is_in(state_machine_version) {
+                limits
+            } else {
+                Default::default()
+            },
             guest_requests_per_minute: Some(600),
             bypasses_well_known: true,
             links_origins: true,

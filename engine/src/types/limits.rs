@@ -16,6 +16,8 @@ pub const HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(86_400);
 
 /// Maximum hold duration if the merchant collects the payment. A bank transfer can take this long.
 pub const EXTERNAL_HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(14 * 86_400);
+/// The least time to pay after a draw that sets none. Entrants do not wait on the page, so they must notice a mail.
+pub const DRAW_OFFER_DURATION: DurationMillis = DurationMillis::from_secs(12 * 3_600);
 
 /// Maximum number of extra charges, such as shipping or tax, on one reservation.
 pub const EXTRA_CHARGES_MAX: usize = 20;

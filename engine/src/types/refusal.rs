@@ -230,6 +230,8 @@ pub enum ConflictingStatus {
     RefundOutcomeKnown(super::view::RefundStatus),
     /// The group to create already has a product.
     GroupExists,
+    /// A refund of the order has failed, and no read of the payment has confirmed that yet.
+    RefundFailureUnconfirmed,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].

@@ -9,7 +9,7 @@ use super::cart::Line;
 use super::command::units_of_line;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::ProductViewLane;
-use super::marks::OrderMarks;
+use super::marks::{Clearance, OrderMarks};
 use super::metadata::Metadata;
 use super::money::{Money, nearest_share, share};
 use super::product::{ProductDetails, ProductStatus, SaleTerms, Stock};
@@ -417,8 +417,7 @@ pub struct AlarmCounts {
     pub compensating: u64,
     /// Orders whose capture failed. Each is counted for a day.
     pub capture_failed: u64,
-    /// Orders whose refund failed at the buyer's bank after their units had gone back on sale. An order is
-    /// not counted while a replacement refund is pending.
+    /// Orders with a failed refund that staff have neither repeated nor cleared.
     pub refund_returned: u64,
 }
 
@@ -466,6 +465,10 @@ crate::extension! {
         /// be other units than the returned ones. Trailing zeros are left out. Only rules 5 to 7 use it.
         1 => pub written_off_units: Vec<u32>,
         2 => pub marks: OrderMarks,
+        /// Whether a refund has failed, and staff have neither repeated nor cleared it.
+        3 => pub is_refund_failed: bool,
+        /// The default unless the order is free to ship now.
+        4 => pub clearance: Clearance,
     }
 }
 

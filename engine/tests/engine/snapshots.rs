@@ -312,7 +312,7 @@ fn replicas_restored_with_different_options_follow_their_leader_and_resume_in_st
             shard
         });
         assert_eq!(replicas[0].state_hash(), replicas[1].state_hash());
-        let init = replicas[0].init_commands([7; 16]);
+        let init = replicas[0].init_commands([7; 16], &[]);
         for shard in &mut replicas {
             let expired = apply(shard, later, init.iter().cloned().map(Proposal::new)).events.len() as u64;
             assert_eq!((expired, shard.is_paused()), (if leader_pauses { 0 } else { step }, true));

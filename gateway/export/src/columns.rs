@@ -8,6 +8,8 @@ use catalog::money::format_major_units;
 use engine::ExtraChargeKind;
 use jiff::Timestamp;
 
+use crate::Period;
+
 const METADATA_COLUMNS_MAX: usize = 100;
 /// Maximum number of distinct metadata keys that `MetadataKeyCounts` tracks at a time.
 const COUNTED_KEYS_MAX: usize = 5_000;
@@ -23,8 +25,10 @@ const DEFAULT_COLUMNS: [&str; 2] = [
 ];
 const PACKING_COLUMNS: [&str; 2] = [
     "id number product_name sku quantity_to_ship",
-    "reference created_at status capture dispute_status withdrawal_requested_at shortfall do_not_ship",
+    "reference created_at status capture dispute_status withdrawal_requested_at shortfall do_not_ship \
+     possibly_shipped",
 ];
+const POSSIBLY_SHIPPED: &str = "possibly_shipped";
 /// The sale page's contact details, in the order of a label.
 const ADDRESS_KEYS: [&str; 8] =
     ["delivery", "name", "line1", "line2", "postal_code", "city", "state", "country"];
@@ -142,7 +146,7 @@ impl Row<'_> {
 
 type ReadCell = fn(&Row<'_>) -> Cell;
 
-const COLUMNS: [(&str, ReadCell); 36] = [
+const COLUMNS: [(&str, ReadCell); 38] = [
     ("id", |row| text(Some(&row.order.id))),
     ("number", |row| text(row.order.number.as_ref())),
     ("created_at", |row| time(Some(&row.order.created_at))),
@@ -184,6 +188,8 @@ const COLUMNS: [(&str, ReadCell); 36] = [
     ("withdrawal_requested_at", |row| time(row.order.withdrawal_requested_at.as_ref())),
     ("sale_cancelled", |row| text(Some(row.order.sale_cancelled))),
     ("do_not_ship", |row| Cell::Text(row.order.do_not_ship_text())),
+    ("cleared_at", |row| time(row.order.cleared_at.as_ref())),
+    (POSSIBLY_SHIPPED, |row| text(row.order.possibly_shipped.then_some(true))),
     ("metadata", |row| text(serde_json::to_string(&row.order.metadata).ok())),
 ];
 
@@ -192,9 +198,26 @@ impl ColumnOptions {
         self.columns.is_empty() && self.metadata_keys.is_empty()
     }
 
+    pub fn is_packing_list(&self) -> bool {
+        self.preset == Some(Preset::PackingList)
+    }
+
+    /// Returns the orders to export for a `since`. A packing list then repeats older orders, so it gets the column that
+    /// marks them, whichever others were chosen.
+    pub fn period(&mut self, since: Option<Timestamp>) -> Period {
+        let has_cleared_orders = self.is_packing_list() && since.is_some();
+        if has_cleared_orders
+            && !self.columns.is_empty()
+            && !self.columns.iter().any(|it| it == POSSIBLY_SHIPPED)
+        {
+            self.columns.push(POSSIBLY_SHIPPED.to_owned());
+        }
+        Period { since: since.unwrap_or(Timestamp::MIN), has_cleared_orders }
+    }
+
     /// `frequent_keys` apply if the options name no keys.
     pub fn into_layout(self, mut frequent_keys: Vec<String>) -> Layout {
-        let is_packing_list = self.preset == Some(Preset::PackingList);
+        let is_packing_list = self.is_packing_list();
         if is_packing_list {
             frequent_keys
                 .sort_by_key(|key| ADDRESS_KEYS.iter().position(|it| it == key).unwrap_or(usize::MAX));
@@ -235,6 +258,10 @@ pub struct Layout {
 impl Layout {
     pub fn needs_products(&self) -> bool {
         self.headings.iter().any(|name| name == "product_name" || name == "shortfall")
+    }
+
+    pub fn holds_back(&self, order: &OrderJson) -> bool {
+        self.is_packing_list && order.is_held_back()
     }
 
     pub fn rows(&self, order: &OrderJson) -> Vec<Vec<Cell>> {
@@ -323,19 +350,23 @@ mod tests {
     }
 
     #[test]
-    fn each_row_of_a_marked_cart_ends_with_its_reasons() {
-        let mut order = cart("confirmed");
-        order.do_not_ship =
-            serde_json::from_value(json!(["test_mode", "from_a_newer_server"])).expect("words");
+    fn a_marked_cart_is_held_back_from_the_packing_list_only() {
+        let layout =
+            |preset| ColumnOptions { preset, per_line: true, ..Default::default() }.into_layout(Vec::new());
+        let (packing_list, full) = (layout(Some(Preset::PackingList)), layout(None));
+        let marked = |status| OrderJson {
+            do_not_ship: serde_json::from_value(json!(["test_mode", "from_a_newer_server"])).expect("words"),
+            ..cart(status)
+        };
 
-        for (preset, row_count) in [(Some(Preset::PackingList), 2), (None, 3)] {
-            let options = ColumnOptions { preset, per_line: true, ..ColumnOptions::default() };
-            let layout = options.into_layout(vec!["city".to_owned()]);
-            assert_eq!(layout.headings.last().map(String::as_str), Some("do_not_ship"));
-            let rows = layout.rows(&order);
-            assert_eq!(rows.len(), row_count);
-            assert!(rows.iter().all(|row| row.last() == Some(&text(Some("test_mode, from_a_newer_server")))));
-        }
+        let order = marked("confirmed");
+        assert!(packing_list.rows(&order).is_empty());
+        assert!(packing_list.holds_back(&order));
+        assert!(!packing_list.holds_back(&marked("refunded")));
+
+        let ending = [number(Some(0)), text(Some(false)), text(Some("test_mode, from_a_newer_server"))];
+        assert_eq!(full.rows(&order).iter().filter(|row| row.ends_with(&ending)).count(), 3);
+        assert!(!full.holds_back(&order));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 mod columns;
 mod csv_writer;
+mod period;
 mod xlsx_writer;
 
 pub use catalog::time::{parse as parse_time, parse_zone};
@@ -11,6 +12,7 @@ pub use columns::{
     time as time_cell,
 };
 pub use csv_writer::{CsvOptions, CsvWriter, parse_delimiter};
+pub use period::Period;
 pub use xlsx_writer::XlsxWriter;
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]

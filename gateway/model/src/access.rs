@@ -87,7 +87,7 @@ pub struct DrawJson {
     pub signature: Option<String>,
     /// The number of entries that have won so far.
     pub winners: u32,
-    /// How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies.
+    /// How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies, or else 12 hours.
     #[schema(required)]
     pub offer_seconds: Option<u64>,
     /// The operator's message to buyers.

@@ -283,7 +283,7 @@ pub struct NodeStatus {
     /// When the CA that signed the node's certificate expires. Null without TLS, or if it did not report that.
     #[schema(schema_with = schemas::time_or_null)]
     pub ca_expires_at: Option<String>,
-    /// Whether the node has files from before a rejoin, which no erasure changes. False if it did not report that.
+    /// Whether the node has files from before a rejoin that it will not delete by itself. False if it did not report that.
     #[serde(default)]
     #[schema(required)]
     pub has_retired_files: bool,

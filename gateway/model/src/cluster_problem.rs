@@ -87,7 +87,7 @@ pub enum ClusterProblemCode {
     NodeEvacuated,
     /// A node has rejoined within the last day.
     RecentRejoin,
-    /// A node has files from before a rejoin, which no erasure changes.
+    /// A node has files from before a rejoin that it will not delete by itself.
     RetiredFiles,
     /// A node runs on a data directory to which its configured path no longer leads.
     DirectoryDisplaced,

@@ -8,8 +8,9 @@ use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use crate::{schemas, time_text};
 
-const ORDER_ACTIONS: [&str; 7] = [
+const ORDER_ACTIONS: [&str; 8] = [
     "abandon_refund",
+    "clear_order",
     "put_order_note",
     "refund_order",
     "resend_confirmation",

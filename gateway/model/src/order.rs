@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::cart::Line;
-use engine::marks::DoNotShipReason;
+use engine::marks::{Clearance, DoNotShipReason};
 use engine::sale::{Tax, percent};
 use engine::view::{CaptureStatus, Dispute, OrderStatus, OrderView, RefundStatus, RefundView, ReturnView};
 use engine::{ExtraChargeKind, ExtraChargeLine};
@@ -85,6 +85,13 @@ pub struct OrderJson {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(schema_with = do_not_ship_schema)]
     pub do_not_ship: Vec<Word<DoNotShipReason>>,
+    /// When the last reason in `do_not_ship` ended. Buyers do not see it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::time)]
+    pub cleared_at: Option<String>,
+    /// Present with `cleared_at` if the order had been free to ship before, so it may have left already.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub possibly_shipped: bool,
 }
 
 fn do_not_ship_schema() -> Array {
@@ -101,18 +108,41 @@ impl OrderJson {
 
     /// Returns the units to ship of the line at `index`. PostgreSQL's view `packing_list` has the same rule.
     pub fn quantity_to_ship(&self, index: usize) -> u32 {
+        if self.do_not_ship.is_empty() { self.due_quantity(index) } else { 0 }
+    }
+
+    /// Returns whether the order would have units to ship without its `do_not_ship`.
+    pub fn is_held_back(&self) -> bool {
+        !self.do_not_ship.is_empty() && (0..self.lines.len()).any(|index| self.due_quantity(index) > 0)
+    }
+
+    fn due_quantity(&self, index: usize) -> u32 {
         let (quantity, removed) = match self.lines.get(index) {
             Some(line) => (line.quantity, line.returned_quantity.max(line.refunded_quantity)),
             // Older servers send no lines.
             None => (self.quantity, self.returned_quantity.unwrap_or(0)),
         };
-        units_to_ship(quantity, removed, self.status.known(), self.sale_cancelled)
+        let is_void = self.sale_cancelled
+            || matches!(self.status.known(), Some(OrderStatus::Refunded | OrderStatus::Cancelled));
+        if is_void { 0 } else { quantity.saturating_sub(removed) }
     }
-}
 
-fn units_to_ship(quantity: u32, removed: u32, status: Option<OrderStatus>, is_sale_cancelled: bool) -> u32 {
-    let is_void = is_sale_cancelled || matches!(status, Some(OrderStatus::Refunded | OrderStatus::Cancelled));
-    if is_void { 0 } else { quantity.saturating_sub(removed) }
+    fn with_quantities_to_ship(mut self) -> OrderJson {
+        for index in 0..self.lines.len() {
+            self.lines[index].quantity_to_ship = self.quantity_to_ship(index);
+        }
+        self
+    }
+
+    /// Removes what only the shop may see. Any trace of a review or a warning would tell a fraudster which cards were
+    /// noticed.
+    pub fn for_buyer(mut self) -> OrderJson {
+        self.do_not_ship.retain(|reason| {
+            *reason != DoNotShipReason::InReview && *reason != DoNotShipReason::FraudWarning
+        });
+        OrderJson { code_set: None, cleared_at: None, possibly_shipped: false, ..self }
+            .with_quantities_to_ship()
+    }
 }
 
 /// The units of one product in an order.
@@ -135,17 +165,18 @@ pub struct OrderLineJson {
     #[serde(default)]
     #[schema(required)]
     pub total_amount: u64,
-    /// The units that are neither returned nor refunded, or 0 if the order or its sale is void.
+    /// The units that are neither returned nor refunded, or 0 if the order or its sale is void or the order has
+    /// `do_not_ship`.
     #[serde(default)]
     #[schema(required)]
     pub quantity_to_ship: u32,
 }
 
 impl OrderLineJson {
-    pub fn all_of(order: &OrderView) -> Vec<OrderLineJson> {
+    /// Leaves `quantity_to_ship` at 0, because it depends on the whole order.
+    fn all_of(order: &OrderView) -> Vec<OrderLineJson> {
         let to_json = |(index, (line, total_amount))| {
             let Line { product, sku, quantity, unit_amount, returned_units } = line;
-            let removed = returned_units.max(order.refunded_units_of(index));
             OrderLineJson {
                 product_id: product.to_string(),
                 sku: sku.map(|sku| sku.to_string()),
@@ -154,12 +185,7 @@ impl OrderLineJson {
                 returned_quantity: returned_units,
                 refunded_quantity: order.refunded_units_of(index),
                 total_amount,
-                quantity_to_ship: units_to_ship(
-                    quantity,
-                    removed,
-                    Some(order.status),
-                    *order.is_sale_cancelled,
-                ),
+                quantity_to_ship: 0,
             }
         };
         order.lines().into_iter().zip(order.line_amounts()).enumerate().map(to_json).collect()
@@ -226,7 +252,10 @@ impl From<&OrderView> for OrderJson {
             included_tax_amount: tax.and_then(|tax| tax.included()),
             tax_rate: tax.and_then(|tax| tax.percent()),
             do_not_ship: order.do_not_ship().into_iter().map(Word::from).collect(),
+            cleared_at: order.extension.clearance.time().map(time_text),
+            possibly_shipped: matches!(order.extension.clearance, Clearance::Repeated(_)),
         }
+        .with_quantities_to_ship()
     }
 }
 

@@ -80,7 +80,7 @@ pub struct AlarmCounts {
     pub compensating: u64,
     /// Orders whose payment was authorized but could not be captured.
     pub capture_failed: u64,
-    /// Orders that were restocked by a refund that the bank later returned.
+    /// Orders with a failed refund that staff have neither repeated nor cleared.
     pub refund_returned: u64,
     /// Orders with an open dispute.
     #[serde(default)]

@@ -8,7 +8,7 @@ use std::ops::Deref;
 use engine::access::{AccessModeKind, DrawPhase, QueueState};
 use engine::access_code::CodeProblem;
 use engine::cancellation::AttentionReason;
-use engine::marks::DoNotShipReason;
+use engine::marks::{ClearableReason, DoNotShipReason};
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{ExtraChargeKind, PaymentMode, ProductStatus};
 use serde::{Deserialize, Serialize};
@@ -185,10 +185,16 @@ api_enum!(CaptureStatus {
 api_enum!(DoNotShipReason {
     TestMode => "test_mode",
     RefundPending => "refund_pending",
+    RefundFailed => "refund_failed",
     Dispute => "dispute",
     FraudWarning => "fraud_warning",
     InReview => "in_review",
     CapturePending => "capture_pending",
+});
+
+api_enum!(ClearableReason {
+    RefundFailed => "refund_failed",
+    FraudWarning => "fraud_warning",
 });
 
 api_enum!(RefundStatus {

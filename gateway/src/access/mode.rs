@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access::QueuePatch;
 use engine::access::{AccessCommand, AccessListName, AccessModeKind, AccessView, QueueView};
-use engine::limits::PRODUCTS_PER_SHARD;
+use engine::limits::{DRAW_OFFER_DURATION, PRODUCTS_PER_SHARD};
 use engine::{BuyerId, Command, GroupId, ProductFilter, ProductId, Query, ShardResponse};
 use utoipa::openapi::Response as OpenApiResponse;
 
@@ -189,8 +189,9 @@ fn mail_warning(context: &HandlerContext, access: &AccessView) -> Option<String>
         (None, Some(draw)) if access.mode == AccessModeKind::Draw => {
             let filter = ProductFilter { sku: None, group: Some(access.group.clone()) };
             let products = context.backend.shard_client.cached_products(&filter, None, PRODUCTS_PER_SHARD);
-            let offers =
-                products.iter().map(|it| it.details.offer_duration.unwrap_or(it.terms.hold_duration));
+            let offers = products.iter().map(|it| {
+                it.details.offer_duration.unwrap_or(it.terms.hold_duration.max(DRAW_OFFER_DURATION))
+            });
             let units = products.iter().map(|product| product.stock.available).sum();
             (units, draw.settings.offer_duration.or_else(|| offers.min())?, "offer_seconds")
         }

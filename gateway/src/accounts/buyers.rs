@@ -60,7 +60,7 @@ struct ErasureJson<'a> {
     buyer_id: &'a str,
     /// Always `true`.
     erased: bool,
-    /// The IDs of the nodes whose `retired` directory may still have the buyer's data. Omitted if there are none.
+    /// The IDs of the nodes whose `retired` directory may keep the buyer's data until you delete it. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     nodes_with_retired_files: Vec<u64>,
 }

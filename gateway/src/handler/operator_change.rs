@@ -188,6 +188,7 @@ fn detail(command: &Command) -> Option<String> {
             names.extend((names.len() < keys().count()).then_some(&*others));
             format!("changed {}", names.join(", "))
         }
+        Command::ClearOrder(_, reason) => reason.api_name().to_owned(),
         Command::Refund(refund) if refund.restock => "with restock".to_owned(),
         Command::ReturnUnits(units) => format!("quantity {}", units.quantity),
         Command::AdjustStock(adjust) => format!("stock {:+}", adjust.delta),

@@ -7,7 +7,6 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::ShardResponse;
 use engine::access::{AccessView, EntryView};
-use engine::marks::DoNotShipReason;
 use engine::view::{OrderView, ProductView, ReservationView};
 use serde::Serialize;
 
@@ -123,14 +122,7 @@ pub(crate) fn expect_sale(response: ShardResponse) -> Result<engine::sale::SaleV
 /// Returns an order without what only the shop may see, unless the shop asks.
 pub(crate) fn order_json(order: &OrderView, audience: ResponseAudience) -> OrderJson {
     match audience {
-        ResponseAudience::Buyer => {
-            let mut json = OrderJson { code_set: None, ..order.into() };
-            // These would tell a fraudster which cards were noticed.
-            json.do_not_ship.retain(|reason| {
-                *reason != DoNotShipReason::InReview && *reason != DoNotShipReason::FraudWarning
-            });
-            json
-        }
+        ResponseAudience::Buyer => OrderJson::from(order).for_buyer(),
         ResponseAudience::Observer => order.into(),
     }
 }

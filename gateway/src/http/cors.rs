@@ -21,7 +21,7 @@ const ALLOWED_HEADERS: HeaderValue = HeaderValue::from_static(
 );
 /// Response headers exposed in addition to the CORS-safelisted ones.
 const EXPOSED_HEADERS: HeaderValue = HeaderValue::from_static(
-    "ETag, Idempotent-Replayed, Location, Preference-Applied, RateLimit, RateLimit-Policy, Retry-After, X-Request-Id",
+    "ETag, Held-Back-Orders, Idempotent-Replayed, Location, Preference-Applied, RateLimit, RateLimit-Policy, Retry-After, X-Request-Id",
 );
 /// Preflight cache lifetime in seconds. No browser caches for more than a day.
 const PREFLIGHT_MAX_AGE_SECS: HeaderValue = HeaderValue::from_static("86400");

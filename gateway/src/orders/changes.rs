@@ -1,10 +1,10 @@
-//! Routes with which an operator corrects an order or mails its confirmation again, and a buyer cancels a free one.
+//! Routes with which an operator corrects or clears an order or mails its confirmation again, and a buyer cancels a free one.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use api_model::OrderJson;
-use api_model::request::{OrderPatch, Text};
+use api_model::request::{ClearanceBody, OrderPatch, Text};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::CancelFreeOrder;
@@ -54,6 +54,19 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, resend_confirmation);
+
+    post("/v1/orders/{id}/clear", "clear_order", "Clear a reason not to ship an order")
+        .requires_auth(AuthRequirement::Role(Role::Support))
+        .description(
+            "Removes `reason` from `do_not_ship`. Clearing `refund_failed` also ends its alarm, and moves no money. An \
+             order without the reason does not change.",
+        )
+        .accepts_idempotency_key()
+        .request_body::<ClearanceBody>()
+        .json_response::<OrderJson>(200, "Returns the order.")
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, clear_order);
 
     post("/v1/orders/{id}/cancel", "cancel_order", "Cancel a free order")
         .requires_auth(AuthRequirement::BuyerOrService)
@@ -180,6 +193,20 @@ async fn resend_confirmation(
         )),
         output => order_response(output?, ResponseAudience::Observer),
     }
+}
+
+async fn clear_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    let reason = request.parse_body::<ClearanceBody>().await?.reason;
+    let (context, operator) = request.authorize_operator()?;
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        operator.role.idempotency_namespace(),
+        format_args!("POST /v1/orders/{id}/clear"),
+    )?;
+    let shard = context.check_shard_exists(id.shard())?;
+    let output =
+        context.submit_for_order(shard, Command::ClearOrder(id, reason), key, request.deadline).await?;
+    order_response(output, ResponseAudience::Observer)
 }
 
 async fn cancel_order(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use api_model::{OrderJson, schemas};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderName};
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView};
-use engine::{OrderId, ProductFilter, ProductId, ShardId};
-use export::{ColumnOptions, Format, Layout, MetadataKeyCounts, ProductFacts};
+use engine::{OrderId, ProductFilter, ProductId, ShardId, UnixMillis};
+use export::{ColumnOptions, Format, Layout, MetadataKeyCounts, Period, ProductFacts};
 use jiff::Timestamp;
 use serde_json::json;
 use utoipa::openapi::{Object, ObjectBuilder, Type};
@@ -28,6 +28,7 @@ use crate::http::problem::{ErrorCode, Problem};
 use crate::products::reads::check_product_exists;
 use crate::reservations::lists::{self, skip_shards_parameter};
 
+const HELD_BACK_HEADER: HeaderName = HeaderName::from_static("held-back-orders");
 const PAGE_SIZE: usize = 100;
 /// Bounds the memory of a page of rows.
 const NAMED_COLUMNS_MAX: usize = 200;
@@ -38,7 +39,11 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     let own_parameters = [
         ("product_id", schemas::product_id(), "Only export this product's orders."),
         ("buyer_id", schemas::buyer_id(), "Only export this buyer's orders."),
-        ("since", text("2030-11-27T10:00:00Z"), "Only export orders created at or after this time."),
+        (
+            "since",
+            text("2030-11-27T10:00:00Z"),
+            "Only export orders created, or for a packing list also cleared, at or after this time.",
+        ),
         ("columns", text("id,metadata.city"), "The columns to write, separated by commas."),
         ("metadata_keys", text("name,city"), "The metadata keys that get a column, instead of `columns`."),
         ("preset", preset, "A ready-made choice of rows and columns."),
@@ -56,7 +61,12 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         ])
         .parameters(own_parameters.map(|(name, schema, text)| optional_query_parameter(name, schema, text)))
         .error_codes(&[ErrorCode::NotFound]);
-    download::describe(operation).register(table, RouteCategory::Operator, export_orders);
+    download::describe(operation)
+        .response_headers(&[(
+            "Held-Back-Orders",
+            "The number of orders that a packing list lacks for their `do_not_ship`.",
+        )])
+        .register(table, RouteCategory::Operator, export_orders);
 }
 
 async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
@@ -79,7 +89,9 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
         "per_line",
     ])?;
     let file_options = FileOptions::parse(&query)?;
-    let columns = parse_columns(&query, file_options.format)?;
+    let mut columns = parse_columns(&query, file_options.format)?;
+    let since =
+        parse_with(&query, "since", |text| export::parse_time(text, file_options.time_zone.as_ref()))?;
     let mut selection = Selection {
         filter: ListFilter {
             product: query.parse_param("product_id", ProductId::EXPECTED)?,
@@ -90,7 +102,7 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
             search: search::parse_order_search(&request, &query)?,
         },
         skipped_shards: lists::parse_skipped_shards(&query)?,
-        since: parse_with(&query, "since", |text| export::parse_time(text, file_options.time_zone.as_ref()))?,
+        period: columns.period(since),
     };
     let context = request.authorize()?;
     // `Buyer-Id` narrows the list of orders, so ignoring it here would export too much.
@@ -111,17 +123,22 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
     }
     let mut layout = columns.into_layout(key_counts.most_frequent_keys());
     let mut download = context.downloads.start(permit, file_options, layout.headings.clone()).await?;
+    let mut held_back_count = 0;
     let mut next = Some(None);
     while let Some(after) = next {
         let orders;
         (orders, next) = selection.read_page(&context, after).await?;
         layout.products = product_facts(&context, &layout, &orders);
-        let objects = orders.iter().map(|order| json!(OrderJson::from(order))).collect();
+        let orders = Vec::from_iter(orders.iter().map(OrderJson::from));
+        held_back_count += orders.iter().filter(|order| layout.holds_back(order)).count();
+        let objects = orders.iter().map(|order| json!(order)).collect();
         let layout = layout.clone();
         download =
             download.append(objects, move |order| Ok(layout.rows(&serde_json::from_value(order)?))).await?;
     }
-    download.into_response("orders").await
+    let mut response = download.into_response("orders").await?;
+    response.headers_mut().insert(HELD_BACK_HEADER, held_back_count.into());
+    Ok(response)
 }
 
 fn parse_columns(query: &QueryParams<'_>, format: Format) -> Result<ColumnOptions, Problem> {
@@ -166,7 +183,7 @@ fn product_facts(
 struct Selection {
     filter: ListFilter<OrderStatus>,
     skipped_shards: Vec<ShardId>,
-    since: Option<Timestamp>,
+    period: Period,
 }
 
 impl Selection {
@@ -205,12 +222,15 @@ impl Selection {
         let mut page =
             lists::read_page::<OrderView>(context, page_deadline(), filter, skipped_shards, after, PAGE_SIZE)
                 .await?;
-        let is_recent = |order: &OrderView| {
-            self.since.is_none_or(|since| i128::from(order.created_at.0) * 1_000_000 >= since.as_nanosecond())
-        };
-        let next =
-            page.items.last().filter(|last| page.has_more && is_recent(last)).map(|last| Some(last.id));
-        page.items.retain(is_recent);
+        let last = page.items.last().filter(|last| self.period.reaches_before(timestamp(last.created_at)));
+        let next = last.filter(|_| page.has_more).map(|last| Some(last.id));
+        page.items.retain(|order| {
+            self.period.contains(timestamp(order.created_at), order.extension.clearance.time().map(timestamp))
+        });
         Ok((page.items, next))
     }
+}
+
+fn timestamp(time: UnixMillis) -> Timestamp {
+    Timestamp::from_millisecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX)
 }

@@ -94,6 +94,8 @@ pub struct Node {
     pub randomness_beacon: RandomnessBeacon,
     pub beacon_fetch_stats: Arc<BeaconFetchStats>,
     pub backups: Backups,
+    /// The tokens that later backups have revoked, which the log of a restored shard may not have yet.
+    pub repeated_revocations: Vec<engine::operator::CredentialHash>,
     pub(crate) peer_registry: PeerRegistry,
     pub(crate) peer_server: PeerServer,
     pub(crate) raft_log: Log,

@@ -20,13 +20,14 @@ use tokio_util::task::TaskTracker;
 use crate::assembly::Node;
 use crate::assembly::peer_request_handler::NodePeerRequestHandler;
 use crate::backup::Backups;
+use crate::backup::repeats::Repeats;
 use crate::backup::restore_origin::RestoreOrigin;
 use crate::base::config::{Config, FoundingCheck, NodeEnvironment};
 use crate::base::error::Error;
 use crate::cluster::audit::{consistency_check, log_loss_check};
 use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::failover::{balancing, fast_failover, leadership, silence};
-use crate::cluster::healing::new_directory;
+use crate::cluster::healing::{new_directory, retired_files};
 use crate::cluster::health::Health;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::{bootstrap, eviction, state_machine_upgrade};
@@ -177,7 +178,9 @@ impl Node {
         )
         .map_err(Error::ClusterView)?;
 
+        let repeats = Arc::new(Repeats::read(&*disk, data_dir.path())?);
         let replica_deps = ReplicaDeps {
+            repeats: Arc::clone(&repeats),
             config: config.clone(),
             raft_config: config.raft_config().validate()?,
             disk: Arc::clone(&disk),
@@ -332,6 +335,7 @@ impl Node {
             events,
             orders,
             backups,
+            repeated_revocations: repeats.tokens().collect(),
             readiness,
             archive,
             delivery,
@@ -354,6 +358,7 @@ impl Node {
         if let Some(origin) = restore_origin {
             node.spawn(origin.compare(BTreeSet::from_iter(node.config.peer_ids()), node.peers.clone()));
         }
+        node.spawn(repeats.finish(Arc::clone(&node.orders), Arc::clone(&disk)));
         node.spawn_tasks(
             disk,
             silent_leaders,
@@ -420,6 +425,9 @@ impl Node {
         };
         self.track(archive_jobs.run(config.archive_after, stop()));
         self.spawn(journal::run(replicas(), peers(), disk, config.clone()));
+        let raft_log = LogHandle::clone(&self.raft_log);
+        self.spawn(self.backups.clone().compact_after_erasures(raft_log, self.attempt_counts.clone()));
+        self.spawn(retired_files::delete_when_expired(cluster_view(), self.router.clone()));
         self.spawn(losses::run(replicas(), self.router.clone()));
         self.track(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
 

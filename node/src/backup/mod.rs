@@ -4,7 +4,8 @@ pub(crate) mod consistent_cut;
 pub(crate) mod download;
 pub(crate) mod exports;
 pub(crate) mod journal_page;
-mod log_compaction;
+pub(crate) mod log_compaction;
+pub(crate) mod repeats;
 pub mod restore;
 pub(crate) mod restore_origin;
 mod restore_target;
@@ -86,6 +87,7 @@ fn unavailable_error(reason: impl ToString) -> BackupReadError {
 const NOT_CAUGHT_UP_MESSAGE: &str = "this node has not caught up with the snapshot";
 
 /// Takes the parts of a backup from this node's replicas, or fetches them from other nodes.
+#[derive(Clone)]
 pub struct Backups {
     pub(crate) config: Arc<Config>,
     pub(crate) replicas: Replicas,

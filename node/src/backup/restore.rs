@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use crate::backup::BackupReadError;
 pub use crate::backup::journal_page::JournalPage;
+pub use crate::backup::repeats::Repeats;
 pub use crate::backup::restore_origin::RestoreOrigin;
 pub use crate::backup::restore_target::Target;
 use crate::base::config::Config;
@@ -90,6 +91,22 @@ pub struct BackupFiles {
     /// Journal files and archive files, in directories named after their shard. Each path is relative to
     /// `dir`, and the file is restored to the same relative path in the data directory.
     pub journal_and_archive_files: Vec<PathBuf>,
+}
+
+impl BackupFiles {
+    /// Reads the small parts of a shard's state. Blocks the thread.
+    ///
+    /// # Errors
+    /// Fails if the snapshot is invalid.
+    pub fn outline(&self, shard: ShardId) -> Result<Shard, Error> {
+        read_outline(&self.snapshot_paths[usize::from(shard.0)], shard)
+    }
+
+    pub(super) fn journal_and_archive_files_of(&self, shard: ShardId) -> impl Iterator<Item = &PathBuf> {
+        let shard_dir = shard.0.to_string();
+        let files = self.journal_and_archive_files.iter();
+        files.filter(move |file| file.parent().is_some_and(|dir| dir.ends_with(&shard_dir)))
+    }
 }
 
 /// The operator's choices for a restore. They must be the same on every node.
@@ -172,6 +189,7 @@ pub fn restore(
     target: &Target,
     backup: &BackupFiles,
     origin: &RestoreOrigin,
+    repeats: &Repeats,
     options: RestoreOptions,
 ) -> Result<Vec<ProductId>, Error> {
     let target_dir = target.dir();
@@ -212,18 +230,14 @@ pub fn restore(
         let writer = state_machine::write_chunks(&store, shard, meta, chunks, &CancellationToken::new())?;
         writer.map(SnapshotWriter::finish).transpose()?;
 
-        let shard_dir = shard.0.to_string();
-        for file in backup
-            .journal_and_archive_files
-            .iter()
-            .filter(|file| file.parent().is_some_and(|dir| dir.ends_with(&shard_dir)))
-        {
+        for file in backup.journal_and_archive_files_of(shard) {
             let source = backup.dir.join(file);
             copy_file(&source, &staging_dir.join(file)).map_err(io_error("copy", &source))?;
         }
     }
 
     drop(store);
+    repeats.write(&*disk, &staging_dir).map_err(io_error("write to", &staging_dir))?;
     origin.write(&*disk, &data_dir).map_err(io_error("write to", &staging_dir))?;
     data_dir.move_into(target_dir)?;
     std::fs::remove_dir(&staging_dir).map_err(io_error("remove", &staging_dir))?;
@@ -257,8 +271,16 @@ fn copy_file(source: &Path, target: &Path) -> io::Result<()> {
     RealDisk.sync_dir(dir)
 }
 
+/// Reads the small parts of the state in a snapshot file. Blocks the thread.
+///
+/// # Errors
+/// Fails if the snapshot is invalid.
+pub fn read_outline(path: &Path, shard: ShardId) -> Result<Shard, Error> {
+    Ok(read_snapshot(path, shard, true)?.0)
+}
+
 /// Returns the state in a snapshot file, and its last log index.
-fn read_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<(Shard, u64), Error> {
+pub(super) fn read_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<(Shard, u64), Error> {
     let file = SnapshotFile::open(&ReadOnlyDisk, path, shard)?;
     let state = state_machine::decode_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION, is_outline)
         .map_err(|source| Error::InvalidShardState { path: path.to_owned(), source })?;

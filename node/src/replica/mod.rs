@@ -40,6 +40,7 @@ use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::backup::repeats::Repeats;
 use crate::base::config::Config;
 use crate::base::error::Error;
 use crate::replica::access_tasks::{AccessTaskPublisher, AccessTaskReceiver};
@@ -117,6 +118,7 @@ pub(crate) struct ReplicaDeps {
     pub(crate) stock_lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) payment_admission: SharedPaymentAdmission,
+    pub(crate) repeats: Arc<Repeats>,
 }
 
 /// A shard's state as of its snapshot, or an empty state if it has none.
@@ -201,6 +203,7 @@ impl Replica {
 
         let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
+            .with_repeats(if is_restored { deps.repeats.commands(shard) } else { Vec::new() })
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
         let event_journal =
             Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::EventJournal)?;

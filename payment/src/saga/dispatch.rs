@@ -1,5 +1,6 @@
 //! Passes the outcome of a call to the payment provider to the code that handles that kind of outcome.
 
+use engine::marks::PAID_IN_TEST_MODE_CODE;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 
 use super::outcome_handler::{OutcomeHandler, TaskDecision};
@@ -9,8 +10,6 @@ use crate::client::{CallOutcome, Endpoint, ProviderObject, RefusedRequest, Retry
 /// Part of the provider's message when a live key asks for a test object of its own account. No error code says so, and
 /// a sandbox can be another account, whose objects are simply missing.
 const TEST_OBJECT_MESSAGE: &str = "a similar object exists in test mode";
-/// flashsale's own failure code for the refund of an order whose payment is in a sandbox that the key cannot see.
-const PAID_IN_TEST_MODE_CODE: &str = "paid_in_test_mode";
 
 /// Decides what to do after a call to `endpoint`.
 pub(super) fn on_outcome(

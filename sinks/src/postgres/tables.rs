@@ -1,7 +1,7 @@
 //! Maps products, reservations, orders and refunds to PostgreSQL columns. Column names and status values
 //! match the HTTP API.
 
-use api_model::{ApiEnum, ChargeJson, OrderLineJson, RefundJson};
+use api_model::{ApiEnum, ChargeJson, OrderJson, RefundJson};
 use engine::cart::Line;
 use engine::sale::Tax;
 use engine::view::{CaptureStatus, OrderView, ProductView, RefundView, ReservationView};
@@ -184,7 +184,7 @@ impl TableRow for OrderView {
         Cast("charges", "jsonb", |order| {
             order.charges.as_deref().map(|lines| charges_json(lines, *order.tax))
         }),
-        Cast("lines", "jsonb", |order| Some(json!(OrderLineJson::all_of(order)).to_string())),
+        Cast("lines", "jsonb", |order| Some(json!(OrderJson::from(order).lines).to_string())),
         Number("included_tax_amount", |order| order.tax.0?.included()),
         Cast("tax_rate", "numeric", |order| Some(order.tax.0?.percent()?.to_string())),
         Text("code_set", |order| order.code_set.as_deref()),

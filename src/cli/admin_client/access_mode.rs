@@ -3,7 +3,6 @@
 
 mod display;
 pub(super) mod draw;
-mod draw_warnings;
 mod entries;
 pub(super) mod queue;
 mod queue_admit;
@@ -58,7 +57,7 @@ pub enum Command {
         /// 300 or 5m. A new draw uses 5m.
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
         draw_delay_seconds: Option<u64>,
-        /// How long a winner has to pay, or `off`. Prefer the product's --offer-seconds, which also covers runners-up.
+        /// How long winners and runners-up have to pay, or `off` for each product's --offer-seconds or else 12h.
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds_or_off)]
         offer_seconds: Option<Nullable<u64>>,
         /// Refuse an email address that differs from an entrant's only by a +tag or Gmail's dots.
@@ -143,7 +142,12 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let products = change.group.unended_products().await?;
 
             change.send(AccessModeKind::Draw, body).await?;
-            draw_warnings::print(&change.group.name, &products, offer_seconds);
+            if let Some(product) = products.iter().find(|product| product.status == ProductStatus::Paused) {
+                output::print_note(format_args!(
+                    "warning: {} is paused, so runners-up get no offers; run `flashsale product resume --group {}`",
+                    product.id, change.group.name
+                ));
+            }
             Ok(())
         }
     }

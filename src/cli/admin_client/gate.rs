@@ -149,19 +149,19 @@ pub struct SettingArgs {
     /// Share one cookie among the origins at and below this domain, or `off`. Every other host below it gets the cookie too.
     #[arg(long, value_name = "DOMAIN")]
     cookie_domain: Option<String>,
-    /// The most time that each visitor gains, once, when all fall silent together, or `off`, as at a new gate.
+    /// The most time that each visitor gains, once, when all fall silent together, or `off`. A new gate uses 1m.
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds_or_off)]
     silence_grace_seconds: Option<Nullable<u64>>,
-    /// After how many missed turns a visitor loses their place, or `off`. A new gate has no limit.
+    /// After how many missed turns a visitor loses their place, or `off`. A new gate uses 2.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
     max_missed_turns: Option<Nullable<u32>>,
-    /// Count absent visitors toward --max-waiting and --max-per-address. A new gate does not.
+    /// Count absent visitors toward --max-waiting and --max-per-address. A new gate does.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     count_absent: Option<bool>,
-    /// The rate on each node for /robots.txt and /.well-known/, or `off`. A new gate has no limit.
+    /// The rate on each node for /robots.txt and /.well-known/, or `off`. A new gate uses 600.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
     well_known_requests_per_minute: Option<Nullable<u32>>,
-    /// How many newcomers a node without a quorum lets pass per minute, or `off`. A new gate has no limit.
+    /// How many newcomers a node without a quorum lets pass per minute, or `off`. A new gate uses 600.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
     fail_open_per_minute: Option<Nullable<u32>>,
     /// End all places and passes if an open gate gets a new opening time.

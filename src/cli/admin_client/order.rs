@@ -5,8 +5,10 @@ mod query;
 
 use std::collections::BTreeMap;
 
-use api_model::request::{NoteBody, OrderPatch, RefundBody, RefundLineBody, ReturnBody};
-use api_model::{ChargeJson, DisputeJson, ListPageJson, OrderJson, OrderLineJson, RefundJson, ReturnJson};
+use api_model::request::{ClearanceBody, NoteBody, OrderPatch, RefundBody, RefundLineBody, ReturnBody};
+use api_model::{
+    ChargeJson, DisputeJson, ListPageJson, OrderJson, OrderLineJson, RefundJson, ReturnJson, Word,
+};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
 use query::OrderFilter;
@@ -79,6 +81,16 @@ pub enum Command {
     Resend {
         /// The order's id or number.
         id: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Ends a reason not to ship an order, which puts it back on the packing list unless it has another.
+    Clear {
+        /// The order's id or number.
+        id: String,
+        /// Clearing refund_failed moves no money. To pay the buyer instead, refund the order again.
+        #[arg(long, value_parser = ["refund_failed", "fraud_warning"])]
+        reason: String,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -196,6 +208,13 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let id = resolve_number(id, &connection).await?;
             let render = |OrderJson { id, .. }| format!("the confirmation of order {id} will be sent again");
             connection.call_and_print(ApiRequest::post_empty(order_path(&id, "/confirmation")), render).await
+        }
+        Command::Clear { id, reason, connection } => {
+            let id = resolve_number(id, &connection).await?;
+            let request =
+                ApiRequest::post(order_path(&id, "/clear"), ClearanceBody { reason: Word::new(reason) })
+                    .header("Idempotency-Key", uuid::Uuid::now_v7().to_string());
+            connection.call_and_print(request, format_details).await
         }
         Command::Refund { id, lines, amount, restock, restocked_lines, connection } => {
             let id = resolve_number(id, &connection).await?;
@@ -543,6 +562,8 @@ fn format_details(order: OrderJson) -> String {
         tax_rate,
         code_set,
         do_not_ship: _,
+        cleared_at,
+        possibly_shipped,
     } = order;
 
     let shows_lines = lines.len() > 1 || lines.iter().any(|line| line.refunded_quantity > 0);
@@ -551,6 +572,10 @@ fn format_details(order: OrderJson) -> String {
         ("status", Some(status.to_string())),
         ("sale", sale_cancelled.then(|| "cancelled; do not ship".to_owned())),
         ("do not ship", do_not_ship),
+        (
+            "cleared",
+            cleared_at.filter(|_| possibly_shipped).map(|time| format!("{time}; it may have shipped before")),
+        ),
         ("created", Some(created_at)),
         ("withdrawal", withdrawal_requested_at.map(|time| format!("requested at {time}"))),
         ("product", Some(product_id)),

@@ -1,5 +1,6 @@
 //! The backup commands that need no running cluster.
 
+mod ended_tokens;
 pub mod from_data;
 mod restore;
 pub(crate) mod stored;

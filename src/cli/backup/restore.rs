@@ -5,14 +5,15 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use config::backup::Location;
 use config::{Config, NodeSection, node_config};
+use engine::operator::StaffToken;
 use engine::{DurationMillis, UnixMillis};
-use node::backup::restore::{self, RestoreOptions, RestoreOrigin, Target};
+use node::backup::restore::{self, Repeats, RestoreOptions, RestoreOrigin, Target};
 use node::replica::shard::clock::WALL_CLOCK_GAP_MAX;
 use raft::disk::RealDisk;
 use serde_json::json;
 
 use super::stored::{self, VerifiedBackup};
-use super::{Error, Manifest};
+use super::{Error, Manifest, ended_tokens};
 use crate::admin_client::advance_time::format_gap;
 use crate::admin_client::status_text::steps_to_resume;
 use crate::output;
@@ -27,6 +28,7 @@ const TAKEN_AT_AGE_MAX: DurationMillis = DurationMillis::from_secs(7 * 86_400);
 /// machine with `--node`, then start the nodes as usual. Each node's directory gets only the shards assigned
 /// to that node. Writes acknowledged after the backup are lost, so the cluster starts paused: correct its
 /// stock, then run `flashsale cluster resume`. Overdue holds expire then.
+/// Staff tokens end, and the erasures and revocations that later scheduled backups know of are repeated.
 /// In-flight payments resume with the same idempotency keys at the payment provider, so the old cluster must
 /// never run alongside the new one. If the command is interrupted, run it again.
 #[derive(Debug, clap::Args)]
@@ -67,6 +69,8 @@ struct Plan {
     origin: RestoreOrigin,
     options: RestoreOptions,
     log_time: UnixMillis,
+    repeats: Repeats,
+    ended_tokens: Vec<StaffToken>,
     /// One for each node. `None` if an interrupted run of the same restore has finished that node.
     targets: Vec<Option<Target>>,
 }
@@ -136,12 +140,16 @@ impl Plan {
         let log_time_max = args.reset_log_time.then(|| true_backup_time(args, manifest)).transpose()?;
         restore::check_config(&node_config::build_node_config(config, nodes[0]))?;
 
+        let repeats = stored::find_repeats(&location, &backup)?;
+        let ended_tokens = ended_tokens::find(config, &backup.files, &repeats)?;
         let origin = origin(manifest, log_time_max);
         Ok(Plan {
             backup,
             origin,
             options: RestoreOptions { is_paused: !args.no_paused, log_time_max },
             log_time,
+            repeats,
+            ended_tokens,
             targets: Vec::new(),
         })
     }
@@ -156,7 +164,8 @@ pub fn run(args: &Args) -> Result<(), Error> {
 
     // The marks come first, because reading the backup can take minutes.
     let targets = Vec::from_iter(nodes.iter().map(|node| Target::claim(&node.data_dir)));
-    let Plan { backup, origin, options, log_time, targets } = Plan::new(args, &config, &nodes, targets)?;
+    let Plan { backup, origin, options, log_time, repeats, ended_tokens, targets } =
+        Plan::new(args, &config, &nodes, targets)?;
     let VerifiedBackup { id, manifest, files, _download: download } = backup;
     let RestoreOptions { is_paused, log_time_max } = options;
     let set_back_ms = log_time_max.map(|time| log_time.since(time).0);
@@ -165,7 +174,7 @@ pub fn run(args: &Args) -> Result<(), Error> {
     for (node, target) in nodes.iter().zip(&targets) {
         if let Some(target) = target {
             let node_config = node_config::build_node_config(&config, node);
-            let products = restore::restore(&node_config, target, &files, &origin, options)?;
+            let products = restore::restore(&node_config, target, &files, &origin, &repeats, options)?;
             reset_products = products.iter().map(ToString::to_string).collect();
         }
         if !args.json {
@@ -193,9 +202,18 @@ pub fn run(args: &Args) -> Result<(), Error> {
             .iter()
             .map(|node| json!({ "node": node.id, "data": node.data_dir.display().to_string() }))
             .collect();
-        output::print_json(
-            &json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored, "backup": id, "paused": is_paused, "reset_products": reset_products, "log_time_set_back_millis": set_back_ms }),
-        );
+        output::print_json(&json!({
+            "cluster": config.cluster.name,
+            "of": manifest.cluster,
+            "nodes": restored,
+            "backup": id,
+            "paused": is_paused,
+            "reset_products": reset_products,
+            "log_time_set_back_millis": set_back_ms,
+            "ended_tokens": Vec::from_iter(ended_tokens.iter().map(|token| &*token.name)),
+            "repeated_erasures": repeats.buyer_count(),
+            "repeated_revocations": repeats.tokens().count(),
+        }));
     } else {
         let name = &config.cluster.name;
         let old_name = &manifest.cluster;
@@ -207,6 +225,14 @@ pub fn run(args: &Args) -> Result<(), Error> {
             output::print_line(format!(
                 "set log time back by {}; buyers must sign in again",
                 format_gap(millis)
+            ));
+        }
+        ended_tokens::print(&ended_tokens);
+        let erasures = repeats.buyer_count();
+        let revocations = repeats.tokens().count();
+        if erasures + revocations > 0 {
+            output::print_line(format!(
+                "the cluster repeats what later backups know of; erasures: {erasures}, revocations: {revocations}"
             ));
         }
         for product in reset_products {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use backups::series::{BackupId, Series};
 use backups::store::{self, Store};
 use config::backup::Location;
-use node::backup::restore::{BackupFiles, STAGING_PREFIX};
+use node::backup::restore::{BackupFiles, Repeats, STAGING_PREFIX};
 use serde::Serialize;
 use serde_json::json;
 use tempfile::TempDir;
@@ -220,4 +220,13 @@ fn choose<'a>(
         }
         None => Error::NoBackups(location),
     })
+}
+
+/// Returns what the later backups of the same cluster have erased and revoked. A single backup has none.
+pub(super) fn find_repeats(location: &Location, backup: &VerifiedBackup) -> Result<Repeats, Error> {
+    let Some(id) = &backup.id else { return Ok(Repeats::default()) };
+    let (store, only_series) = open_store(location)?;
+    let (series, id) = choose(&*store, only_series.as_deref(), Some(id))?;
+    let later = series.later_outlines(&id, &backup.manifest, &backup.files.dir)?;
+    Ok(Repeats::find(&backup.files, &later)?)
 }

@@ -125,6 +125,8 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::MatchedReturns => rules_8::matched_returns(case).await,
         Feature::UsedKeys => rules_8::used_keys(case).await,
         Feature::ExpectedRefunds => rules_8::expected_refunds(case).await,
+        Feature::Clearances => rules_8::clearances(case).await,
+        Feature::SafeDefaults => rules_8::safe_defaults(case).await,
     }
 }
 

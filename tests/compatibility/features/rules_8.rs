@@ -44,3 +44,15 @@ pub(super) async fn expected_refunds(case: &Case<'_>) {
     let rest = if case.is_active { 1190 } else { 190 };
     assert_eq!(case.ok(&refunds, json!({"expected_amount": rest})).await["amount"], rest);
 }
+
+pub(super) async fn clearances(case: &Case<'_>) {
+    let order = case.order(json!({})).await;
+    let cleared =
+        case.needs_upgrade(&format!("POST {order}/clear"), json!({"reason": "refund_failed"})).await;
+    case.expect(&cleared["status"], json!([null, "confirmed"]));
+}
+
+pub(super) async fn safe_defaults(case: &Case<'_>) {
+    let gate = case.ok("PUT gates/~", json!({"origins": ["https://shop.example"], "max_active": 1})).await;
+    case.expect(&gate["well_known_requests_per_minute"], json!([null, 600]));
+}

@@ -34,7 +34,7 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     sale.buy("running", "bob", "running").await;
     sale.archive_and_advance_clocks(&["shoe.archived", "hat"], 3).await;
     let mut orders = sale.all_orders(1).await;
-    for dir in ["archive", "snapshots"] {
+    for dir in ["archive", "snapshots", "log"] {
         wait_until(&format!("{dir} has the buyer"), TIMEOUT, || {
             ready(files_with_buyer(&sale, dir).len() >= NODE_IDS.len())
         })
@@ -66,8 +66,10 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
         wait_until_empty(&format!("{dir} lacks the buyer"), TIMEOUT, || ready(files_with_buyer(&sale, dir)))
             .await;
     }
-    assert!(files_with_buyer(&sale, "log").len() >= NODE_IDS.len());
-    sale.cluster.run_cli(&NODE_IDS, "cluster compact").await.assert_success();
+    wait_until_empty("the logs lack the buyer", TIMEOUT, || ready(files_with_buyer(&sale, "log"))).await;
+    for node in NODE_IDS {
+        assert!(sale.cluster.node(node).count_in_log("compacted the log") <= 1, "once for both erasures");
+    }
     assert_only_journals_have_buyer(&sale);
     sale.assert_clean_audit().await;
 

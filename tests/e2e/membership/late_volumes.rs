@@ -227,13 +227,26 @@ async fn restored_node_starts_with_a_mark_in_its_own_directory() {
 }
 
 #[tokio::test]
-async fn erasure_names_the_nodes_that_have_retired_files() {
+async fn retired_files_are_deleted_in_time_or_else_named() {
     let mut cluster = prepare_with_healing(ClusterSettings::default());
     cluster.start_all().await;
     cluster.kill(&[2]);
     corrupt_log(&cluster.data_dir(2));
     cluster.start_node(2);
     await_cures(&cluster, 2, 1).await;
+    cluster.wait_for_cluster_change().await;
+    let retired = cluster.data_dir(2).join("retired");
+    assert!(retired.join("1/identity").exists(), "the files stay for `events.retention`");
+    assert_eq!(cluster.run_cli(&[1], "buyer erase ann").await.stderr, "");
+
+    cluster.kill(&[2]);
+    fs::write(cluster.data_dir(2).join("diverged"), "the state of shard 0 differs")
+        .expect("the marker is written");
+    cluster.set_env("FLASHSALE__EVENTS__RETENTION", "1s");
+    cluster.start_node(2);
+    cluster.run_cli(&[1], "cluster rejoin 2").await.assert_success();
+    wait_until("the damaged files are deleted", TIMEOUT, async || !retired.join("1").exists()).await;
+    assert!(retired.join("2/diverged").exists());
 
     await_status(&cluster, "node 2 has files from before a rejoin").await;
     let warning = "delete `retired` in the data directory of node 2\n";
@@ -242,7 +255,7 @@ async fn erasure_names_the_nodes_that_have_retired_files() {
         assert!(erasure.stderr.ends_with(warning), "{erasure:?}");
     }
 
-    fs::remove_dir_all(cluster.data_dir(2).join("retired")).expect("the old files are deleted");
+    fs::remove_dir_all(retired).expect("the old files are deleted");
     wait_until("the erasure no longer warns", TIMEOUT, async || {
         let erasure = cluster.run_cli(&[1], "buyer erase ann").await;
         erasure.stdout.contains("is erased") && erasure.stderr.is_empty()

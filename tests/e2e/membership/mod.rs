@@ -21,6 +21,7 @@ mod new_node_lost;
 mod node_replacement;
 mod refused_replacements;
 mod replacement_steps;
+mod restore_repeats;
 mod rolling_restart;
 mod scheduled_backups;
 mod scheduled_backups_s3;

@@ -104,8 +104,10 @@ async fn events_of_every_type_update_their_rows() {
     let disputes_sql =
         "SELECT dispute_status, dispute_amount, dispute_evidence_due_by > '9999-01-01' FROM flashsale.orders";
     assert_eq!(query_as_text(&admin, disputes_sql).await, "needs_response|700|t");
-    let packing_sql = "SELECT quantity_to_ship, do_not_ship FROM flashsale.packing_list";
-    assert_eq!(query_as_text(&admin, packing_sql).await, "1|test_mode, dispute");
+    let packing_sql =
+        "SELECT do_not_ship, lines -> 0 -> 'quantity_to_ship', (SELECT count(*) FROM flashsale.packing_list)
+        FROM flashsale.orders";
+    assert_eq!(query_as_text(&admin, packing_sql).await, "test_mode, dispute|0|0");
 }
 
 #[tokio::test]

@@ -45,12 +45,12 @@ const GUIDES: Record<AlarmKind, Guide> = {
         hasOrder: true,
     },
     refund_returned: {
-        title: "Returned refunds",
+        title: "Failed refunds",
         meaning:
-            "The units are back on sale, but the bank returned the refund, so the buyer has not been repaid.",
+            "The provider refused a refund or the bank returned it, so the buyer has not been repaid. The order does not ship until you decide.",
         steps: [
-            "Refund the order or the same units again, or return the money another way.",
-            "Notify the buyer.",
+            "Refund the order or the same units again.",
+            "If you repay the buyer in another way or ship after all, clear the failed refund on the order's page.",
         ],
         hasOrder: true,
     },

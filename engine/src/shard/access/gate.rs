@@ -84,7 +84,7 @@ fn put(
     let mut options = match old {
         Some((.., gate)) => gate.extension.options.clone(),
         None if shard.has(Feature::GateOptions) && !extension.skips_default_options => {
-            GateOptions::of_new_gate()
+            GateOptions::of_new_gate(shard.state_machine_version())
         }
         None => GateOptions::default(),
     };

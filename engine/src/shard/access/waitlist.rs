@@ -16,7 +16,7 @@ use crate::state::access::waiting_buyers::Waiter;
 use crate::types::access::{
     AccessConflict, AccessListId, AccessModeKind, DrawPhase, EntryStatus, QueueState,
 };
-use crate::types::limits::{ACCESS_RETENTION, QUANTITY_MAX};
+use crate::types::limits::{ACCESS_RETENTION, DRAW_OFFER_DURATION, QUANTITY_MAX};
 use crate::types::view::ReservationStatus;
 use crate::types::{
     BuyerId, ConflictingStatus, DurationMillis, Feature, InvalidField, ProductId, Refusal, UnixMillis,
@@ -273,6 +273,18 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
     true
 }
 
+impl Shard {
+    fn default_offer_duration(&self, product: StorageSlot) -> DurationMillis {
+        let hold_duration = self.products.at(product).terms.hold_duration;
+        match self.draw_of(product) {
+            Some((_, draw)) if self.has(Feature::SafeDefaults) && self.is_sold_by_draw(product) => {
+                draw.settings.offer_duration.unwrap_or(hold_duration.max(DRAW_OFFER_DURATION))
+            }
+            _ => hold_duration,
+        }
+    }
+}
+
 impl ApplyContext<'_> {
     /// Reserves an entry's units, sets the entry to `status` and emits an event about the entry. Returns the
     /// reservation. Returns `None` if an inconsistency was found, which also takes the product off sale.
@@ -284,8 +296,8 @@ impl ApplyContext<'_> {
     ) -> Option<StorageSlot> {
         let entry = self.shard.access.entry(entry_slot).clone();
         let product = self.shard.products.at(entry.product);
-        let duration =
-            hold_duration.or(product.details.offer_duration).unwrap_or(product.terms.hold_duration);
+        let duration = hold_duration.or(product.details.offer_duration);
+        let duration = duration.unwrap_or_else(|| self.shard.default_offer_duration(entry.product));
         let duration = duration.min(product.terms.payment_mode.hold_duration_max());
         let hold =
             reserve::reserve_on_behalf(self, entry.product, &entry.buyer, entry.quantity, duration).ok()?;

@@ -13,6 +13,7 @@ mod change_product_group;
 pub(super) mod change_status;
 mod checkout;
 pub(super) mod claims;
+mod clear_order;
 mod confirm;
 mod create_sale;
 mod dispatch;

@@ -5,6 +5,7 @@ use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::orders::order::{Order, ProviderPayment};
 use crate::state::reservation::Reservation;
+use crate::types::marks::Clearance;
 use crate::types::sale::{AddressProblem, CardHash};
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{ConflictingStatus, Feature, OrderId, PaymentMode, PaymentReference, Refusal};
@@ -96,7 +97,7 @@ pub(in crate::shard) fn create(
         }
     };
 
-    let order = Order {
+    let mut order = Order {
         id,
         reservation: reservation.id,
         sku: ctx.shard.products.at(reservation.product_slot).details.sku.clone(),
@@ -114,6 +115,13 @@ pub(in crate::shard) fn create(
         restocked: false,
         provider_payment,
     };
+    if ctx.shard.has(Feature::Clearances)
+        && order.provider_payment.is_some()
+        && !order.is_free_to_ship()
+        && let Some(payment) = &mut order.provider_payment
+    {
+        payment.marks.shipping_mut().clearance = Clearance::Awaited;
+    }
 
     let order = ctx.shard.add_order(order);
     ctx.shard.count_order(order);

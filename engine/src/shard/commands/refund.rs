@@ -35,6 +35,14 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> Han
         return Err(Refusal::Conflict(ConflictingStatus::Order(status)));
     }
 
+    // After a change of leader, the failed refund may exist all the same. The provider limits only a remainder.
+    if refund.origin() == RefundOrigin::FixedAmount
+        && refund.provider_refund.is_some()
+        && order.is_refund_failed()
+        && order.pending_sync_request().is_some()
+    {
+        return Err(Refusal::Conflict(ConflictingStatus::RefundFailureUnconfirmed));
+    }
     if refund.provider_refund.is_some() {
         let slot = start_provider_refund(ctx, refund);
         return Ok((CommandSuccess::RefundStarted(command.id), IdempotencyTarget::Refund(slot)));
@@ -139,9 +147,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
 fn start_provider_refund(ctx: &mut ApplyContext<'_>, refund: Record) -> StorageSlot {
     let Record { order, amount, .. } = refund;
     let has_lines = !refund.lines.is_empty();
-    ctx.shard.change_provider_payment(order, |payment| {
-        payment.pending_refund_amount = payment.pending_refund_amount.saturating_add(amount)
-    });
+    ctx.shard.change_provider_payment(order, |payment| payment.start_refund(amount));
     let slot = ctx.shard.add_refund(refund);
     ctx.update_refunded_lines(slot);
     ctx.emit_refund_event(slot);

@@ -6,8 +6,10 @@ use crate::shard::context::ApplyContext;
 use crate::types::marks::OrderMarks;
 
 impl Shard {
-    pub(in crate::shard) fn order_marks(&self, order: StorageSlot) -> OrderMarks {
-        self.orders.at(order).marks(self.state_machine_version)
+    /// Returns the order's marks, and whether a refund has failed.
+    pub(in crate::shard) fn order_marks(&self, order: StorageSlot) -> (OrderMarks, bool) {
+        let order = self.orders.at(order);
+        (order.marks(self.state_machine_version), order.is_refund_failed())
     }
 }
 
@@ -33,7 +35,7 @@ impl ApplyContext<'_> {
         let tasks = &shard.pending_payment_tasks;
         let refunds = tasks.reservations_with_tasks(None).flat_map(|id| tasks.open_refunds(id));
         let mut orders = Vec::from_iter(refunds.map(|refund| shard.refunds.at(refund).order));
-        orders.retain(|&order| shard.order_marks(order).is_refund_pending);
+        orders.retain(|&order| shard.orders.at(order).marks(shard.state_machine_version).is_refund_pending);
         // Storage slots can differ between replicas.
         orders.sort_unstable_by_key(|&order| shard.orders.at(order).id);
         orders.dedup();

@@ -7,6 +7,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
 use crate::state::orders::refund::{ProviderRefund, RefundOrigin};
+use crate::types::marks::PAID_IN_TEST_MODE_CODE;
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{Feature, ProviderErrorCode, ProviderRefundId};
@@ -179,6 +180,10 @@ impl ApplyContext<'_> {
         let wants_restock = refund.restocks_whole_order() && has_succeeded;
         let has_lines = !refund.lines.is_empty();
 
+        // This comes first, so that the order is not free to ship between the steps below.
+        if status == RefundStatus::Failed && error.is_none_or(|code| **code != *PAID_IN_TEST_MODE_CODE) {
+            self.record_failed_amount(order_slot, amount);
+        }
         self.change_provider_refund(refund_slot, |refund| {
             refund.status = status;
             refund.error = error.cloned();
@@ -210,6 +215,15 @@ impl ApplyContext<'_> {
             self.emit_line_change(order_slot);
         }
         self.emit_refund_event(refund_slot);
+    }
+
+    fn record_failed_amount(&mut self, order_slot: StorageSlot, amount: u64) {
+        if self.shard.has(Feature::Clearances) {
+            let total = self.shard.orders.at(order_slot).unpaid_refund_amount().saturating_add(amount);
+            self.shard.change_provider_payment(order_slot, |payment| {
+                payment.marks.shipping_mut().failed_refund_amount = Some(total)
+            });
+        }
     }
 
     pub(in crate::shard) fn change_provider_refund(

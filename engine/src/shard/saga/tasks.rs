@@ -59,7 +59,7 @@ impl Shard {
     pub fn alarms(&self) -> AlarmCounts {
         AlarmCounts {
             disputed: OmittedIfDefault(self.orders.disputed_count()),
-            refund_returned: self.orders.failed_refund_after_restock_count(),
+            refund_returned: self.orders.unpaid_refund_count(),
             extension: AlarmCountsExtension {
                 refund_unknown: self.pending_payment_tasks.unknown_refund_count(),
             },

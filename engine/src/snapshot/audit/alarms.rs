@@ -32,7 +32,7 @@ pub struct OpenAlarms {
     pub compensating: CappedList<OpenAlarm>,
     /// Orders whose capture failed.
     pub capture_failed: CappedList<OpenAlarm>,
-    /// Orders whose units went back on sale, but whose refund later failed at the buyer's bank.
+    /// Orders with a failed refund that staff have neither repeated nor cleared.
     pub refund_returned: CappedList<OpenAlarm>,
 }
 
@@ -78,10 +78,10 @@ impl OpenAlarms {
         self.refund_returned.append(other.refund_returned);
     }
 
-    /// Adds one alarm if the order has an open dispute, and one if its refund failed after a restock.
+    /// Adds one alarm if the order has an open dispute, and one if it has an unpaid refund.
     pub(super) fn add_order_alarms(&mut self, order: &Order, product: &ProductId) {
         let kinds = [
-            (order.has_failed_refund_after_restock(), &mut self.refund_returned),
+            (order.has_unpaid_refund(), &mut self.refund_returned),
             (order.has_open_dispute(), &mut self.disputed.0),
         ];
         for (_, alarms) in kinds.into_iter().filter(|(is_open, _)| *is_open) {

@@ -102,7 +102,7 @@ impl StateSnapshot {
             if let Some(provider_payment) = &order.provider_payment {
                 let payments = &mut by_product[order.product as usize];
                 payments.count_order(order, provider_payment);
-                payments.alarms.refund_returned += u64::from(order.has_failed_refund_after_restock());
+                payments.alarms.refund_returned += u64::from(order.has_unpaid_refund());
                 payments.alarms.disputed.0 += u64::from(order.has_open_dispute());
             }
         }

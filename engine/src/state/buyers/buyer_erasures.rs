@@ -76,13 +76,25 @@ impl ErasedBuyers {
         self.tombstones.iter().map(|tombstone| tombstone.event_sequence).max().unwrap_or(0)
     }
 
+    /// Returns the erasures that an `earlier` state of the shard lacks.
+    #[must_use]
+    pub fn since(&self, earlier: &ErasedBuyers) -> ErasedBuyers {
+        let mut tombstones = Tombstones::default();
+        for tombstone in
+            self.tombstones.iter().filter(|it| earlier.tombstones.get(&it.buyer_hash) != Some(it))
+        {
+            tombstones.put(*tombstone, &mut DigestSum::default());
+        }
+        ErasedBuyers { hash_key: self.hash_key, tombstones }
+    }
+
     /// Returns the sequence number of the event that records the buyer's latest erasure.
     pub fn erasure_sequence(&self, buyer: &BuyerId) -> Option<u64> {
         self.find(buyer).map(|tombstone| tombstone.event_sequence)
     }
 
-    /// Removes the buyer's id and metadata from `event` if the buyer was erased after it.
-    pub fn redact_event(&self, event: &mut Event) {
+    /// Removes the buyer's id and metadata from `event` if the buyer was erased after it, and returns that id.
+    pub fn redact_event(&self, event: &mut Event) -> Option<BuyerId> {
         let (buyer, metadata) = match &mut event.payload {
             EventPayload::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
             EventPayload::Order(view)
@@ -98,12 +110,11 @@ impl ErasedBuyers {
             | EventPayload::Loss(_)
             | EventPayload::Adjustment(_)
             | EventPayload::Refund(_)
-            | EventPayload::Erasure(_) => return,
+            | EventPayload::Erasure(_) => return None,
         };
-        if self.erasure_sequence(buyer).is_some_and(|erasure_sequence| event.sequence < erasure_sequence) {
-            *buyer = BuyerId::erased();
-            *metadata = Metadata::default();
-        }
+        self.erasure_sequence(buyer).filter(|&erasure_sequence| event.sequence < erasure_sequence)?;
+        *metadata = Metadata::default();
+        Some(std::mem::replace(buyer, BuyerId::erased()))
     }
 
     /// Like [`ErasedBuyers::redact_event`], for an order from the archive file with the number `file_number`.

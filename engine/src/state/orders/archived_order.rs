@@ -268,7 +268,7 @@ pub(crate) fn can_archive_order(order: &Order, refunds: &[&Refund], now: UnixMil
     order.capture_status() != CaptureStatus::Pending
         && order.pending_sync_request().is_none()
         && !order.has_open_dispute()
-        && !order.has_failed_refund_after_restock()
+        && !order.has_unpaid_refund()
         && refunds.len() <= ARCHIVED_REFUNDS_MAX
         && refunds.iter().all(is_refund_settled)
 }

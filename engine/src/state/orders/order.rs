@@ -9,7 +9,7 @@ use crate::state::optional_fields::{LineRefunds, OptionalFields, SaleRecord};
 use crate::state::products::product::Product;
 use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::cart::{self, Line, LineTotals};
-use crate::types::marks::{OrderMarks, PaymentMarks};
+use crate::types::marks::{Clearance, OrderMarks, PaymentMarks, reasons_not_to_ship};
 use crate::types::money::share;
 use crate::types::report::TaxTotal;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView, OrderViewExtension};
@@ -52,6 +52,13 @@ pub(crate) struct ChangesAtProvider {
 impl ProviderPayment {
     pub(crate) fn changes_at_provider_mut(&mut self) -> &mut ChangesAtProvider {
         self.changes_at_provider.0.get_or_insert_default()
+    }
+
+    pub(crate) fn start_refund(&mut self, amount: u64) {
+        self.pending_refund_amount = self.pending_refund_amount.saturating_add(amount);
+        if let Some(failed) = self.marks.shipping().failed_refund_amount {
+            self.marks.shipping_mut().failed_refund_amount = Some(failed.saturating_sub(amount));
+        }
     }
 
     pub(crate) fn set_capture(&mut self, capture: CaptureStatus, uncaptured_amount: u64) {
@@ -249,7 +256,8 @@ impl Order {
         OrderMarks {
             is_test_mode: payment.marks.is_test_mode,
             is_in_review: payment.marks.open_review.is_some(),
-            has_fraud_warning: payment.marks.has_fraud_warning,
+            has_fraud_warning: payment.marks.has_fraud_warning
+                && !payment.marks.shipping().is_warning_cleared,
             // A cancelled sale has nothing to ship, so its refunds need not cause another event for each order.
             is_refund_pending: is_fully_refunding && !self.is_sale_cancelled(),
         }
@@ -259,10 +267,25 @@ impl Order {
         self.optional.history().is_some_and(|history| history.is_cancellation_announced)
     }
 
-    /// Returns whether the units went back on sale after a refund, but the bank later failed that refund. The
-    /// buyer then has neither the goods nor the money. Returns `false` if the buyer got the money back
-    /// through a dispute.
-    pub(crate) fn has_failed_refund_after_restock(&self) -> bool {
+    /// Returns the amount that failed refunds were meant to pay, and that the buyer has not received in another way.
+    pub(crate) fn unpaid_refund_amount(&self) -> u64 {
+        let Some(payment) = &self.provider_payment else { return 0 };
+        // Earlier rules record no amount, and show a failure only by the units that the refund has restocked.
+        let amount = match payment.marks.shipping().failed_refund_amount {
+            Some(amount) => amount,
+            None if self.has_restock_without_refund() => u64::MAX,
+            None => return 0,
+        };
+        let shop_has_money = payment.capture_status == CaptureStatus::Captured
+            && !self.disputes().iter().any(Dispute::is_lost);
+        if shop_has_money { amount.min(self.refundable_amount()) } else { 0 }
+    }
+
+    pub(crate) fn has_unpaid_refund(&self) -> bool {
+        self.unpaid_refund_amount() > 0
+    }
+
+    fn has_restock_without_refund(&self) -> bool {
         let has_unrefunded_restock = |refunds: &LineRefunds| {
             refunds
                 .restocked_units
@@ -270,10 +293,31 @@ impl Order {
                 .zip(&refunds.units)
                 .any(|(restocked, refunded)| restocked > refunded)
         };
-        (self.restocked || self.line_refunds().is_some_and(has_unrefunded_restock))
-            && self.capture_status() == CaptureStatus::Captured
-            && self.refundable_amount() > 0
-            && !self.disputes().iter().any(Dispute::is_lost)
+        self.restocked || self.line_refunds().is_some_and(has_unrefunded_restock)
+    }
+
+    /// A view must stay the same under earlier rules, so it shows only the failures that rules 8 have recorded.
+    pub(crate) fn is_refund_failed(&self) -> bool {
+        let payment = self.provider_payment.as_ref();
+        payment.is_some_and(|payment| payment.marks.shipping().failed_refund_amount.is_some())
+            && self.has_unpaid_refund()
+    }
+
+    /// Returns whether the order is valid, and has no reason not to ship it.
+    pub(crate) fn is_free_to_ship(&self) -> bool {
+        let marks = self.marks(Feature::Clearances.version());
+        let mut reasons =
+            reasons_not_to_ship(marks, self.is_refund_failed(), self.shown_dispute(), self.capture_status());
+        self.can_be_withdrawn() && !self.is_sale_cancelled() && reasons.next().is_none()
+    }
+
+    fn shown_dispute(&self) -> Option<&Dispute> {
+        self.disputes().iter().max_by_key(|dispute| dispute.is_open())
+    }
+
+    fn clearance(&self) -> Clearance {
+        let clearance = self.provider_payment.as_ref().map(|payment| payment.marks.shipping().clearance);
+        clearance.filter(|clearance| clearance.time().is_some() && self.is_free_to_ship()).unwrap_or_default()
     }
 
     /// Sets the refunded total and updates the status to match.
@@ -321,7 +365,6 @@ impl Order {
         // without this field, and all replicas must encode identical events, which embed this view.
         let returned =
             if Feature::Returns.is_in(state_machine_version) { quantity - self.sold_units() } else { 0 };
-        let dispute = self.disputes().iter().max_by_key(|dispute| dispute.is_open());
         let SaleRecord {
             tax,
             withdrawal_requested_at,
@@ -349,6 +392,8 @@ impl Order {
                     .map(|it| it.extension.written_off_units.clone())
                     .unwrap_or_default(),
                 marks: self.marks(state_machine_version),
+                is_refund_failed: self.is_refund_failed(),
+                clearance: self.clearance(),
             },
             price: self.price(),
             metadata: OmittedIfDefault(optional.metadata()),
@@ -362,7 +407,7 @@ impl Order {
             status,
             uncaptured_amount: OmittedIfDefault(amount - self.paid_amount()),
             capture: self.capture_status(),
-            dispute: OmittedIfDefault(dispute.cloned().map(Box::new)),
+            dispute: OmittedIfDefault(self.shown_dispute().cloned().map(Box::new)),
             refunded_amount,
             code_set: AlsoOmitted(optional.history().and_then(|it| it.code_set.0.clone())),
             is_sale_cancelled: OmittedIfDefault(self.is_sale_cancelled()),

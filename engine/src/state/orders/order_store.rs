@@ -29,7 +29,7 @@ pub(crate) struct Orders {
     buyers_with_late_orders: BTreeSet<StorageSlot>,
     /// The number of orders of each product that has any.
     counts_by_product: BTreeMap<StorageSlot, u64>,
-    failed_refund_after_restock_count: u64,
+    unpaid_refund_count: u64,
     disputed_count: u64,
     pub(crate) sale_index: SaleIndex,
 }
@@ -120,7 +120,7 @@ impl Orders {
 
     pub(crate) fn change(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
         let order = self.records.at_mut(slot);
-        self.failed_refund_after_restock_count -= u64::from(order.has_failed_refund_after_restock());
+        self.unpaid_refund_count -= u64::from(order.has_unpaid_refund());
         self.disputed_count -= u64::from(order.has_open_dispute());
         self.sale_index.remove(order);
         let had_provider_payment = order.provider_payment.is_some();
@@ -162,12 +162,12 @@ impl Orders {
         self.index_by_id.finish_bulk_insert(|a, b| self.records.at(a).id == self.records.at(b).id)
     }
 
-    /// Removes an order. The order must have no open dispute and no failed refund after a restock, because
+    /// Removes an order. The order must have no open dispute and no unpaid refund, because
     /// this method does not update the counts of such orders.
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Order> {
         let order = self.records.remove(slot)?;
         debug_assert!(
-            !order.has_open_dispute() && !order.has_failed_refund_after_restock(),
+            !order.has_open_dispute() && !order.has_unpaid_refund(),
             "an order that needs an operator stays in memory"
         );
 
@@ -220,7 +220,7 @@ impl Orders {
         if order.optional.sale().extension.replaced_hold_expired_at.is_some() {
             self.buyers_with_late_orders.insert(order.buyer);
         }
-        self.failed_refund_after_restock_count += u64::from(order.has_failed_refund_after_restock());
+        self.unpaid_refund_count += u64::from(order.has_unpaid_refund());
         self.disputed_count += u64::from(order.has_open_dispute());
         self.sale_index.add(order);
         if order.provider_payment.is_some() && !had_provider_payment {
@@ -234,8 +234,8 @@ impl Orders {
         self.disputed_count
     }
 
-    pub(crate) fn failed_refund_after_restock_count(&self) -> u64 {
-        self.failed_refund_after_restock_count
+    pub(crate) fn unpaid_refund_count(&self) -> u64 {
+        self.unpaid_refund_count
     }
 
     pub(crate) fn len(&self) -> usize {

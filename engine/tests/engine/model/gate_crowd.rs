@@ -60,7 +60,7 @@ impl Crowd {
         let visitors = prop::strategy::ValueTree::current(&visitors.expect("no filter"));
 
         let mut subject = Subject::new();
-        assert!(send(&mut subject, put(true, None, options)));
+        assert!(send(&mut subject, put(true, None, without_limits(options))));
         for index in 0..count {
             assert!(send(&mut subject, GateAction::join(id(index), None, Entrance::Queue)));
         }
@@ -198,7 +198,17 @@ fn put(paused: bool, admit_per_minute: Option<u32>, options: Vec<GateOption>) ->
     }
 }
 
-/// The options that the guide recommends.
+/// The options of a gate from before rules 8, which had no [`limits`] by default.
+fn without_limits(options: Vec<GateOption>) -> Vec<GateOption> {
+    let off = vec![
+        GateOption::SilenceGrace(None),
+        GateOption::MissedTurnsMax(None),
+        GateOption::CountsAbsent(false),
+    ];
+    [off, options].concat()
+}
+
+/// The options that a new gate has.
 fn limits() -> Vec<GateOption> {
     vec![
         GateOption::SilenceGrace(Some(DurationMillis::from_secs(GRACE_SECS))),
@@ -308,7 +318,7 @@ fn crowd_that_leaves_together_gains_only_the_grace() {
 
 /// Returns a shard with an open gate that has this many slots.
 fn gate_with_slots(slot_count: u32, admit_per_minute: Option<u32>, options: Vec<GateOption>) -> Subject {
-    let mut action = put(false, admit_per_minute, options);
+    let mut action = put(false, admit_per_minute, without_limits(options));
     if let GateAction::Put { queue, .. } = &mut action {
         queue.max_active = slot_count;
     }

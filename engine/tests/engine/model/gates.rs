@@ -116,6 +116,7 @@ impl Model {
         // `gate_crowd.rs` covers absence.
         let options = vec![
             GateOption::KeepPlaceFor(None),
+            GateOption::SilenceGrace(None),
             GateOption::VisitorsPerAddressMax(Some(VISITORS_PER_ADDRESS)),
         ];
         GateAction::Put {

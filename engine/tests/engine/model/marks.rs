@@ -157,7 +157,7 @@ impl Run {
     }
 }
 
-fn marked_report(marks: PaymentMarks, last_seen_event: u64, result: ProviderResult) -> Command {
+pub(super) fn marked_report(marks: PaymentMarks, last_seen_event: u64, result: ProviderResult) -> Command {
     let reservation = reservation_id(1);
     Command::ReportTask(PaymentTaskReport { reservation, attempt: 1, marks, last_seen_event, result })
 }

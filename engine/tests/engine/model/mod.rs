@@ -32,6 +32,7 @@ mod access_steps;
 mod after_sale;
 mod archiving;
 pub(crate) mod carts;
+mod clearances;
 mod compare;
 mod coverage;
 mod draw_entrants;

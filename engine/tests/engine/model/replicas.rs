@@ -102,7 +102,7 @@ impl Replicas {
             &(vec![ApplyOutcome::Refused(Refusal::NotReady)], hash),
             &(outcomes, self.unbatched.state_hash()),
         )?;
-        let init = self.unbatched.init_commands([9; 16]).into_iter().map(|command| Request {
+        let init = self.unbatched.init_commands([9; 16], &[]).into_iter().map(|command| Request {
             now,
             state_machine_version,
             command,

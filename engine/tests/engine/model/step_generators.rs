@@ -220,7 +220,8 @@ fn admin_action() -> impl Strategy<Value = Action> {
         1 => product_number().prop_map(Action::Archive),
         9 => (product_number(), delta).prop_map(|(product, delta)| Action::AdjustStock(product, delta)),
         1 => Just(Action::InitShard),
-        1 => (0..=engine::MAX_STATE_MACHINE_VERSION + 1).prop_map(Action::UpgradeStateMachine),
+        // The models in `restocks` and `clearances` cover what rules 8 do differently.
+        1 => select(Vec::from_iter((0..=7).chain([engine::MAX_STATE_MACHINE_VERSION + 1]))).prop_map(Action::UpgradeStateMachine),
     ]
 }
 

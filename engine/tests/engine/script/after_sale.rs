@@ -3,6 +3,7 @@
 
 use engine::cancellation::CancellationView;
 use engine::command::CancelFreeOrder;
+use engine::marks::ClearableReason;
 use engine::operator::{Activity, ActivityQuery, Revocation};
 use engine::report::{Funnel, ProductReport, ReportView};
 use engine::view::ReservationStatus::{Held, Paying};
@@ -21,6 +22,8 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Com
             Command::EditOrder(words.parse_order_id(), MetadataPatch::Merge(parse::parse_metadata(words)))
         }
         "resend" => Command::ResendConfirmation(words.parse_order_id()),
+        "clear-warning" => Command::ClearOrder(words.parse_order_id(), ClearableReason::FraudWarning),
+        "clear-failed-refund" => Command::ClearOrder(words.parse_order_id(), ClearableReason::RefundFailed),
         "abandon-refund" => Command::AbandonRefund(words.parse_order_id(), words.parse_refund_id()),
         "set-note" => Command::SetOrderNote(words.parse_order_id(), words.next_word().map(parse_valid)),
         "create-token" => create_token(words.parse("a number"), words.next_word()?),

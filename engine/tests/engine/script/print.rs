@@ -3,6 +3,7 @@
 use std::fmt::{Debug, Display};
 
 use engine::lane::{LaneTransfer, LaneTransferState, LaneView};
+use engine::marks::Clearance;
 use engine::saga::{IntentOptions, PaymentTask, PaymentTaskStep};
 use engine::sign_in::SignInConflict;
 use engine::snapshot::{CappedList, OpenAlarm, OpenAlarms, PaymentStats};
@@ -370,9 +371,13 @@ pub(crate) fn format_order(view: &OrderView) -> String {
         text.push_str(&format!(", {} refunded", format_amount(view.refunded_amount)));
     }
     // The other reasons follow from what is printed above.
-    if view.extension.marks != Default::default() {
+    if view.extension.marks != Default::default() || view.extension.is_refund_failed {
         text.push_str(&format!(", do not ship {:?}", view.do_not_ship()));
     }
+    let clearance = view.extension.clearance;
+    let label =
+        if matches!(clearance, Clearance::Repeated(_)) { ", cleared again at " } else { ", cleared at " };
+    text += &format_optional(label, clearance.time().map(clock::format_time));
     text += &format_optional(", reference ", view.reference.as_ref());
     text + &format_sku_and_metadata(view.sku.as_deref(), &view.metadata)
 }
@@ -528,6 +533,7 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
             format!("conflict, address limit until {}", clock::format_time(*until))
         }
         ConflictingStatus::SignIn(conflict) => format!("conflict, {}", variant_to_words(conflict)),
+        ConflictingStatus::RefundFailureUnconfirmed => "conflict, a failed refund is unconfirmed".to_owned(),
         ConflictingStatus::RefundOutcomeKnown(status) => {
             format!("conflict, the outcome is not unknown, it is {}", variant_to_words(status))
         }

@@ -238,7 +238,7 @@ impl ScriptSession {
         };
         let mut events: Vec<Event> =
             self.events_by_sequence.range(cursor + 1..).map(|(_, event)| event.clone()).collect();
-        events.iter_mut().for_each(|event| self.shard.erased_buyers().redact_event(event));
+        events.iter_mut().for_each(|event| _ = self.shard.erased_buyers().redact_event(event));
         lines_or_fallback(events.iter().map(print::format_event).collect(), "no content")
     }
 

@@ -136,8 +136,8 @@ fn recent_rejoin(node: &NodeStatus, now: SystemTime) -> Option<ClusterProblem> {
 
 fn retired_files(node: &NodeStatus) -> Option<ClusterProblem> {
     node.has_retired_files.then(|| {
-        let cause = format!("node {} has files from before a rejoin, in which no buyer is erased", node.id);
-        let remedy = "delete `retired` in its data directory once you no longer need them";
+        let cause = format!("node {} has files from before a rejoin, which may have the only copy of an order, and in which no buyer is erased", node.id);
+        let remedy = "list their orders, and then delete `retired` in its data directory";
         ClusterProblem::warning(Code::RetiredFiles, cause, remedy).with_severity(Severity::Info)
     })
 }

@@ -44,7 +44,7 @@ bodies! {
         closes_at: Option<EndTime> => "{}, in the future and after `opens_at` for a draw, and null otherwise",
         draw_delay_seconds: OrDefault<Seconds<1, DRAW_DELAY_SECONDS_MAX>, 300>
             => format!("{{}} (at least {PUBLIC_DRAW_DELAY_SECONDS_MIN} if the beacon is drand quicknet)"),
-        offer_seconds: Option<HoldSeconds> => "{}, or null to use each product's `offer_seconds`",
+        offer_seconds: Option<HoldSeconds> => "{}, or null to use each product's `offer_seconds`, or else 12 hours",
         one_entry_per_mailbox: Flag
             => "true to treat addresses that differ only by a `+tag` or Gmail's dots as one, or false",
     }

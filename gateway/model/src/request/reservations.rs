@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use engine::limits::{CART_LINES_MAX, EXTRA_CHARGE_AMOUNT_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
+use engine::marks::ClearableReason;
 use engine::{
     AccountName, BuyerId, Currency, CustomerId, EmailAddress, ExtraChargeKind, MerchantReference, Metadata,
     OrderNote, PaymentMethod, PaymentReference, ProductId, ReturnUrl,
@@ -159,6 +160,11 @@ bodies! {
     /// A note that only staff can read.
     pub struct NoteBody as "OrderNote" {
         note: Required<Clearable<OrderNote>>,
+    }
+
+    /// Parameters for clearing a reason not to ship an order.
+    pub struct ClearanceBody as "ClearanceRequest" {
+        reason: Word<ClearableReason> => "{}; the other reasons end only at the payment provider",
     }
 
     /// Parameters for creating a refund.

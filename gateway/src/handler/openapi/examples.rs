@@ -98,6 +98,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("ReturnRequest", json!({"quantity": 1})),
         ("OrderPatch", json!({"metadata": {"city": "Dresden"}})),
         ("AccessDescription", json!({"mode": "queue", "max_active": 200, "admission_seconds": 120})),
+        ("ClearanceRequest", json!({"reason": "fraud_warning"})),
         ("OrderNote", json!({"note": "Asked to ship after Monday."})),
         ("PhotosRequest", json!({"photos": ["9f2c41d07be8a35c6e1d04b7a9c83f52.jpg"]})),
         ("BrandPatch", json!({"color": "#0a7d55"})),

@@ -210,6 +210,11 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
                  is `captured`";
             return conflict_with_status(status, detail);
         }
+        ConflictingStatus::RefundFailureUnconfirmed => {
+            let detail = "a refund of this order has just failed, and the provider may have made it after all; wait a few \
+                 seconds while that is checked, and look at the order's refunds before you try again";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
         ConflictingStatus::RefundOutcomeKnown(status) => {
             let detail = "only a refund with `outcome_unknown` can be abandoned; this one is still being sent, or \
                  the provider has made or refused it, so retrieve it again";

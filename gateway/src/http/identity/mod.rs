@@ -21,4 +21,4 @@ pub(crate) use session::{Session, SetCookie, is_same_origin_script};
 pub use sign_in_token::{EmailSignInConfig, SignInTokens};
 pub(crate) use staff_token::{STAFF_TOKEN_PREFIX, StaffTokens};
 pub(crate) use token::ApiToken;
-pub use token::{ApiTokens, TokenError};
+pub use token::{ApiTokens, TokenError, credential_hash};

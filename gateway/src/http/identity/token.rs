@@ -36,7 +36,7 @@ impl ApiToken {
 }
 
 /// Returns the hash under which a token or a session's cookie is revoked. It is stored, so it must never change.
-pub(super) fn credential_hash(secret: &str) -> CredentialHash {
+pub fn credential_hash(secret: &str) -> CredentialHash {
     Sha256::new().chain_update("flashsale credential ").chain_update(secret).finalize().as_chunks().0[0]
 }
 

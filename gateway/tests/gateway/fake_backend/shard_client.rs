@@ -221,7 +221,7 @@ impl ShardClient for FakeBackend {
             &retained_events[retained_events.partition_point(|event| event.sequence <= after_sequence)..];
         let (mut events, erasures): (Vec<Event>, _) =
             (unread.iter().take(limit).cloned().collect(), shard_state.erased_buyers());
-        events.iter_mut().for_each(|event| erasures.redact_event(event));
+        events.iter_mut().for_each(|event| _ = erasures.redact_event(event));
         state.read_event_count += events.len();
         Ok(EventPage { after_sequence, events })
     }

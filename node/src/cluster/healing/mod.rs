@@ -9,4 +9,5 @@ pub(crate) mod healer;
 pub(crate) mod messages;
 pub(crate) mod new_directory;
 mod presence;
+pub(crate) mod retired_files;
 pub(crate) mod volume;

@@ -9,22 +9,33 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 use engine::ShardId;
-use raft::data_dir;
 use raft::disk::Disk;
 use raft::disk::atomic_file::AtomicFile;
 use raft::tombstone::{Tombstone, TombstoneStore};
+use raft::{data_dir, instance_id};
 use tracing::warn;
 
 use super::messages::{Admission, Application, DataLoss};
+use super::retired_files::{self, EXPENDABLE_FILE, RETIRED_DIR};
+use crate::backup::log_compaction::COMPACTED_FILE;
+use crate::backup::repeats::REPEATS_FILE;
 use crate::base::config::Config;
 use crate::base::error::Error;
 use crate::cluster::view::store::mark_all_shards_existing;
 
 const MAGIC: [u8; 8] = *b"FLASHADM";
 const ADMISSION_FILE: &str = "admission";
-const RETIRED_DIR: &str = "retired";
 /// Other files stay, such as the saved revocations, which are still true, and an operator's own.
-const OLD_FILES: [&str; 5] = ["identity", "log-begun", "diverged", "acquaintances", "directory"];
+const OLD_FILES: [&str; 8] = [
+    "identity",
+    "log-begun",
+    "diverged",
+    "acquaintances",
+    "directory",
+    COMPACTED_FILE,
+    REPEATS_FILE,
+    EXPENDABLE_FILE,
+];
 const OLD_DIRS: [&str; 5] = ["log", "snapshots", "tombstones", "journal", "archive"];
 
 #[derive(Encode, Decode)]
@@ -69,27 +80,21 @@ pub(super) fn store_admission(
     let retired_as =
         (!is_still_empty).then(|| unused_name(disk, dir)).transpose().map_err(Error::NewDirectory)?;
 
+    // The cluster has a copy of every write in a directory of its own that has not diverged.
+    let is_expendable = matches!(application.loss, DataLoss::Damaged | DataLoss::Rejected)
+        && data_dir::read_instance_id(disk, dir)
+            .is_some_and(|old| instance_id::succeeds(admission.instance_id, old));
+    retired_files::set_expendable(disk, dir, is_expendable).map_err(Error::NewDirectory)?;
+
     let stored = StoredAdmission { admission, retired_as };
     Ok(admission_file(dir).write(disk, &stored).map_err(data_dir::Error::from)?)
 }
 
 /// Returns the next number in `retired`. The generation would not do, because it starts again in another cluster.
 fn unused_name(disk: &dyn Disk, dir: &Path) -> io::Result<String> {
-    let names = match disk.list_dirs(&dir.join(RETIRED_DIR)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        names => names?,
-    };
-
+    let names = retired_files::names(disk, dir)?;
     let last = names.iter().filter_map(|name| name.parse::<u32>().ok()).max().unwrap_or(0);
     Ok((u64::from(last) + 1).to_string())
-}
-
-/// Returns whether the files of an earlier directory are still set aside.
-pub(super) fn has_retired_files(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
-    match disk.list_dirs(&dir.join(RETIRED_DIR)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        names => Ok(!names?.is_empty()),
-    }
 }
 
 /// Creates the new directory if an admission is stored.
@@ -116,19 +121,13 @@ fn install(disk: &Arc<dyn Disk>, config: &Config, mut stored: StoredAdmission) -
     if let Some(name) = stored.retired_as.take() {
         let target = dir.join(RETIRED_DIR).join(name);
         set_aside(&**disk, dir, &target)?;
-        warn!(
-            "moved this node's old files to {}; delete that directory once it is no longer needed",
-            target.display()
-        );
+        warn!("moved this node's old files to {}; see docs/operate/healing.md#old-files", target.display());
 
         file.write(&**disk, &stored).map_err(io::Error::other)?;
     }
 
     let Admission { instance_id, retirement_points, registry, peer_addresses } = stored.admission;
-    debug_assert!(
-        raft::instance_id::generation(instance_id) > 0,
-        "peers must tell this directory from the first"
-    );
+    debug_assert!(instance_id::generation(instance_id) > 0, "peers must tell this directory from the first");
 
     let tombstones = TombstoneStore::new(Arc::clone(disk), dir);
     for (shard, point) in (0..).map(ShardId).zip(retirement_points) {
@@ -200,7 +199,6 @@ fn admission_file(dir: &Path) -> AtomicFile {
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests {
     use raft::disk::SimDisk;
-    use raft::instance_id;
 
     use super::*;
     use crate::cluster::log_doubt::LogPosition;
@@ -291,7 +289,7 @@ mod tests {
 
         let error = install_if_admitted(&disk.process_handle(), &config()).unwrap_err();
         assert!(error.to_string().contains("belongs to node 3"), "{error}");
-        assert!(!has_retired_files(&disk, &dir).unwrap());
+        assert_eq!(retired_files::names(&disk, &dir).unwrap(), [""; 0]);
     }
 
     #[test]
@@ -304,6 +302,30 @@ mod tests {
 
         assert_old_files_are_set_aside(&disk);
         assert!(data_dir::read_instance_id(&disk, &config().data_dir.join("retired/2")).is_some());
+    }
+
+    #[test]
+    fn only_a_known_directory_that_has_not_diverged_is_expendable() {
+        let cases = [
+            (DataLoss::Damaged, Some(7), false),
+            (DataLoss::Rejected, Some(7), false),
+            (DataLoss::Diverged, Some(7), true),
+            (DataLoss::Rejected, Some(8), true),
+            (DataLoss::Damaged, None, true),
+        ];
+        for (loss, old_id, is_kept) in cases {
+            let disk = disk_with_old_files();
+            let dir = config().data_dir;
+            if let Some(id) = old_id {
+                data_dir::write_identity(&disk, &dir, config().data_dir_owner(), id).unwrap();
+            }
+            // An earlier admission may have been lost.
+            retired_files::set_expendable(&disk, &dir, true).unwrap();
+
+            admit(&disk, loss);
+            install_if_admitted(&disk.process_handle(), &config()).unwrap();
+            assert_eq!(retired_files::has_kept_files(&disk, &dir).unwrap(), is_kept, "{loss:?} {old_id:?}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use raft::blocking;
 use raft::types::NodeId;
 use tokio::time::{Instant, timeout_at};
 
-use super::new_directory;
+use super::retired_files;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::view::ClusterView;
 
@@ -21,7 +21,7 @@ call!(pub(crate) VolumeReportCall = 67: () => Option<VolumeReport>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct VolumeReport {
-    /// Whether a rejoin has left files in `retired`, which no erasure changes.
+    /// Whether a rejoin has left files in `retired`, which neither an erasure changes nor the node deletes.
     pub has_retired_files: bool,
     /// Whether the configured path no longer leads to the directory that the node runs on.
     pub is_displaced: bool,
@@ -34,7 +34,7 @@ impl ClusterView {
         let dir = self.config.data_dir.clone();
 
         let read = move || {
-            let has_retired_files = new_directory::has_retired_files(&*disk, &dir).ok()?;
+            let has_retired_files = retired_files::has_kept_files(&*disk, &dir).ok()?;
             Some(VolumeReport { has_retired_files, is_displaced: disk.is_displaced() })
         };
         blocking::run(read).await.ok()?

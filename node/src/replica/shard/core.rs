@@ -58,6 +58,8 @@ pub struct ShardCore<R> {
     term_counters: TermCounters,
     /// See [`RandomSeeds::shard_secret`].
     shard_secret: ShardSecret,
+    /// What this node repeats if it is the first leader after a restore.
+    repeats: Vec<engine::Command>,
     payment_admission: SharedPaymentAdmission,
     clock_polled_at_ms: u64,
     timeouts_checked_at_ms: u64,
@@ -86,6 +88,7 @@ impl<R> ShardCore<R> {
                 next_parked_sequence: 0,
             },
             shard_secret: seeds.shard_secret,
+            repeats: Vec::new(),
             payment_admission: Arc::new(AdmitAllPayments),
             clock_polled_at_ms: 0,
             timeouts_checked_at_ms: 0,
@@ -96,6 +99,10 @@ impl<R> ShardCore<R> {
 
     pub fn with_payment_admission(self, payment_admission: SharedPaymentAdmission) -> ShardCore<R> {
         ShardCore { payment_admission, ..self }
+    }
+
+    pub(crate) fn with_repeats(self, repeats: Vec<engine::Command>) -> ShardCore<R> {
+        ShardCore { repeats, ..self }
     }
 
     /// Limits batches so that a log entry takes at most `bytes`.
@@ -271,7 +278,7 @@ impl<R> ShardCore<R> {
 
     fn maybe_init_shard(&mut self, reading: ClockReading) {
         if let Some(leader) = &mut self.leader_state {
-            leader.maybe_init_shard(&self.engine, reading, self.shard_secret);
+            leader.maybe_init_shard(&self.engine, reading, self.shard_secret, &self.repeats);
         }
     }
 

@@ -123,7 +123,8 @@ mod tests {
         let put = PutProduct { product: "shoe".parse().expect("valid"), terms, if_revision: None };
 
         let mut shard = Shard::new(ShardId(0));
-        let commands = shard.init_commands([1; 16]).into_iter().chain([Command::PutProduct(Box::new(put))]);
+        let commands =
+            shard.init_commands([1; 16], &[]).into_iter().chain([Command::PutProduct(Box::new(put))]);
         let proposals = commands.map(Proposal::new).collect();
         let batch = Batch { now: UnixMillis(1), state_machine_version: 1, proposals };
         shard.apply_without_events(&batch, &mut Vec::new());

@@ -1,10 +1,13 @@
-//! Builds journal files in memory, for a backup.
+//! Builds and reads the journal files of a backup.
 
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
-use engine::{BuyerId, ErasedBuyers, EventBlock, EventPayload, Shard, ShardId, codec};
+use engine::{BuyerId, ErasedBuyers, Event, EventBlock, EventPayload, Shard, ShardId, codec};
+use raft::disk::{Disk, ReadOnlyDisk};
 
-use super::segment::{self, FILE_HEADER, Segment, SegmentStatus};
+use super::segment::{self, FILE_HEADER, Segment, SegmentReader, SegmentStatus};
 use super::store::{FLOOR_SUFFIX, SEGMENT_SPAN_MAX};
 use crate::storage::event_journal::EVENT_FEED_CONSUMER;
 
@@ -57,6 +60,14 @@ pub fn first_and_last_sequence(name: &str) -> Option<(u64, u64)> {
 /// Returns the name of the empty file that marks the events up to `floor` as no longer retained.
 pub fn floor_name(floor: u64) -> String {
     format!("{floor:020}{FLOOR_SUFFIX}")
+}
+
+pub(crate) fn read_events(shard: ShardId, path: &Path) -> io::Result<Vec<Event>> {
+    if path.to_string_lossy().ends_with(FLOOR_SUFFIX) {
+        return Ok(Vec::new());
+    }
+    let blocks = SegmentReader::new(shard, ReadOnlyDisk.open(path)?)?.intact_blocks(path)?;
+    blocks.iter().flat_map(|block| block.events_after(0)).collect::<Result<_, _>>().map_err(io::Error::other)
 }
 
 /// Returns the event sequence number that every webhook and sink has acknowledged.

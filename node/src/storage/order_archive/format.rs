@@ -85,7 +85,7 @@ pub(crate) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<FileOrders>
 }
 
 /// Decodes a whole file without comparing it with the checksum and totals in the shard's manifest.
-pub(super) fn decode_without_manifest(bytes: &[u8]) -> io::Result<FileOrders> {
+pub(crate) fn decode_without_manifest(bytes: &[u8]) -> io::Result<FileOrders> {
     let too_short = || corruption_error("the file is too short");
     let position_count_bytes =
         bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk).ok_or_else(too_short)?;

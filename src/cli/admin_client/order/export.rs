@@ -3,7 +3,9 @@
 use std::io::{self, BufWriter, IsTerminal, Write};
 
 use api_model::{OrderJson, ProductJson};
-use export::{Cell, ColumnOptions, CsvOptions, CsvWriter, Format, Layout, MetadataKeyCounts, XlsxWriter};
+use export::{
+    Cell, ColumnOptions, CsvOptions, CsvWriter, Format, Layout, MetadataKeyCounts, Period, XlsxWriter,
+};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
@@ -22,7 +24,8 @@ use crate::output;
 pub struct Args {
     #[command(flatten)]
     filter: OrderFilter,
-    /// Only orders created at or after this time, such as 2030-11-27T10:00:00+01:00.
+    /// Only orders created at or after this time, such as 2030-11-27T10:00:00+01:00. A packing list also has the older
+    /// orders that have become free to ship since.
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Time zone of the file's times and of a --since without an offset, such as Europe/Berlin.
@@ -42,7 +45,7 @@ pub struct Args {
     connection: ConnectionArgs,
 }
 
-pub(super) async fn run(args: Args) -> Result<(), Error> {
+pub(super) async fn run(mut args: Args) -> Result<(), Error> {
     let format = if args.connection.json { Format::Jsonl } else { args.format };
     let misuse = match format {
         Format::Jsonl | Format::Xlsx if args.csv != CsvOptions::default() => {
@@ -66,7 +69,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
 
     let skipped_shards = if args.partial { unavailable_shards(&args.connection).await? } else { None };
     let api = args.connection.api_client()?;
-    let export = OrderExport { api, filter: args.filter, created_since: since, skipped_shards };
+    let export = OrderExport { api, filter: args.filter, period: args.columns.period(since), skipped_shards };
     // The group's products may be on a skipped shard.
     if export.skipped_shards.is_none() {
         export.check_group_has_products().await?;
@@ -77,14 +80,21 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         Format::Csv => export.write_csv(args.columns, &args.csv, args.timezone).await,
         Format::Xlsx => export.write_xlsx(args.columns, args.timezone).await,
     };
-    let count = result.inspect_err(|error| {
+    let counts = result.inspect_err(|error| {
         output::print_error(&"the export is incomplete; discard its output");
         if !args.partial && matches!(error, Error::Unavailable { .. }) {
             output::print_note("--partial exports the shards that have a quorum");
         }
     })?;
 
-    output::print_note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
+    let orders = |count: u64| format!("{count} {}", if count == 1 { "order" } else { "orders" });
+    output::print_note(format_args!("exported {}", orders(counts.exported)));
+    if counts.held_back > 0 {
+        output::print_note(format_args!(
+            "held back {} that must not ship; `flashsale order list` shows the reasons",
+            orders(counts.held_back)
+        ));
+    }
     if let Some(shards) = export.skipped_shards {
         output::print_note(format_args!(
             "warning: the export lacks the orders of the shards without a quorum: {shards}; restart their nodes, \
@@ -109,10 +119,16 @@ fn output_error(source: io::Error) -> Error {
     Error::WriteStdout { source }
 }
 
+#[derive(Default)]
+struct OrderCounts {
+    exported: u64,
+    held_back: u64,
+}
+
 struct OrderExport {
     api: ApiClient,
     filter: OrderFilter,
-    created_since: Option<Timestamp>,
+    period: Period,
     /// Fixed for the whole export, so that each shard is either complete or absent.
     skipped_shards: Option<String>,
 }
@@ -130,13 +146,13 @@ impl OrderExport {
         Ok(())
     }
 
-    async fn write_jsonl(&self) -> Result<u64, Error> {
+    async fn write_jsonl(&self) -> Result<OrderCounts, Error> {
         let mut out = BufWriter::new(io::stdout());
-        let count = self
+        let exported = self
             .for_each_order(|_, json| writeln!(out, "{}", output::escape_for_terminal(&json.to_string())))
             .await?;
         out.flush().map_err(output_error)?;
-        Ok(count)
+        Ok(OrderCounts { exported, held_back: 0 })
     }
 
     async fn write_csv(
@@ -144,22 +160,22 @@ impl OrderExport {
         columns: ColumnOptions,
         options: &CsvOptions,
         zone: Option<TimeZone>,
-    ) -> Result<u64, Error> {
+    ) -> Result<OrderCounts, Error> {
         let layout = self.layout(columns).await?;
         let escape = io::stdout().is_terminal().then_some(output::escape_for_terminal as fn(&str) -> String);
         let mut writer =
             CsvWriter::start(io::stdout(), escape, &layout.headings, options, zone).map_err(output_error)?;
-        let count = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
-        writer.finish().map(|()| count).map_err(output_error)
+        let counts = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
+        writer.finish().map(|()| counts).map_err(output_error)
     }
 
-    async fn write_xlsx(&self, columns: ColumnOptions, zone: Option<TimeZone>) -> Result<u64, Error> {
+    async fn write_xlsx(&self, columns: ColumnOptions, zone: Option<TimeZone>) -> Result<OrderCounts, Error> {
         let layout = self.layout(columns).await?;
         let mut writer =
             XlsxWriter::start(layout.headings.clone(), zone.unwrap_or(TimeZone::UTC), &std::env::temp_dir())
                 .map_err(output_error)?;
-        let count = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
-        writer.finish(BufWriter::new(io::stdout())).map(|()| count).map_err(output_error)
+        let counts = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
+        writer.finish(BufWriter::new(io::stdout())).map(|()| counts).map_err(output_error)
     }
 
     async fn layout(&self, options: ColumnOptions) -> Result<Layout, Error> {
@@ -191,20 +207,20 @@ impl OrderExport {
         Ok(layout)
     }
 
-    /// Returns the number of orders that have a row.
     async fn for_each_row(
         &self,
         layout: &Layout,
         mut write: impl FnMut(Vec<Cell>) -> io::Result<()>,
-    ) -> Result<u64, Error> {
-        let mut count = 0;
+    ) -> Result<OrderCounts, Error> {
+        let mut counts = OrderCounts::default();
         self.for_each_order(|order, _| {
             let rows = layout.rows(&order);
-            count += u64::from(!rows.is_empty());
+            counts.exported += u64::from(!rows.is_empty());
+            counts.held_back += u64::from(layout.holds_back(&order));
             rows.into_iter().try_for_each(&mut write)
         })
         .await?;
-        Ok(count)
+        Ok(counts)
     }
 
     /// Visits each selected order with its JSON. Returns the number of orders.
@@ -221,19 +237,25 @@ impl OrderExport {
         let mut count = 0;
         while let Some(page) = paginator.next_page::<OrderJson>().await? {
             for (details, json) in page {
-                let invalid_time_error = |error| Error::InvalidResponse {
-                    url: "a node".to_owned(),
-                    reason: format!("created_at: {error}"),
-                };
-                let created_at: Timestamp = details.created_at.parse().map_err(invalid_time_error)?;
+                let created_at = parse_time(&details.created_at)?;
+                let cleared_at = details.cleared_at.as_deref().map(parse_time).transpose()?;
                 // The list is sorted newest first, so all remaining orders are older.
-                if self.created_since.is_some_and(|since| created_at < since) {
+                if !self.period.reaches_before(created_at) {
                     return Ok(count);
                 }
-                visit(details, json).map_err(output_error)?;
-                count += 1;
+                if self.period.contains(created_at, cleared_at) {
+                    visit(details, json).map_err(output_error)?;
+                    count += 1;
+                }
             }
         }
         Ok(count)
     }
+}
+
+fn parse_time(text: &str) -> Result<Timestamp, Error> {
+    text.parse().map_err(|error| Error::InvalidResponse {
+        url: "a node".to_owned(),
+        reason: format!("an order's time: {error}"),
+    })
 }

@@ -2,6 +2,7 @@
 //! payment to be read again from the payment provider.
 
 use engine::command::{Refund, RefundLines, RestockOptions, ReturnOptions, ReturnUnits};
+use engine::marks::ClearableReason;
 use engine::saga::PaymentTaskStep;
 use engine::{Command, CommandResult, OmittedIfDefault, OrderId, Query, RefundId, ReturnId, ShardResponse};
 use node::replica::shard::request::ShardOp;
@@ -47,9 +48,8 @@ fn unknown_refunds(client: &SimClient) -> Vec<(OrderId, RefundId)> {
     refunds
 }
 
-/// Sends up to five commands for `order`, each with some probability: return units, refund, read the payment
-/// again from the provider, request a withdrawal, and correct it. The return and the refund use `change_number` as
-/// their idempotency key.
+/// Sends each kind of change to `order` with some probability. The return and the refund use `change_number` as their
+/// idempotency key.
 pub(super) async fn change_order(client: &SimClient, order: OrderId, change_number: u64) {
     if client.rng.percent_chance(35) {
         return_units(client, order, change_number).await;
@@ -71,6 +71,14 @@ pub(super) async fn change_order(client: &SimClient, order: OrderId, change_numb
     if client.rng.percent_chance(10) {
         client.submit(order.shard(), Command::ResendConfirmation(order), None).await;
     }
+    if change_number.is_multiple_of(3) {
+        let reason = if change_number.is_multiple_of(2) {
+            ClearableReason::RefundFailed
+        } else {
+            ClearableReason::FraudWarning
+        };
+        client.submit(order.shard(), Command::ClearOrder(order, reason), None).await;
+    }
 }
 
 /// Refunds a unit of one line, a random amount or all that has not been refunded yet.
@@ -79,11 +87,13 @@ async fn refund(client: &SimClient, order: OrderId, change_number: u64) {
     let restock = client.rng.percent_chance(if amount.is_some() { 10 } else { 70 });
     let lines =
         OmittedIfDefault(if client.rng.percent_chance(30) { choose_line(client, order).await } else { None });
+    let expects_amount = amount.is_some() && change_number.is_multiple_of(4);
+    let amount = if expects_amount { Some(unit_price().amount) } else { amount };
     let is_exact = lines.is_some() && change_number.is_multiple_of(2);
     let extension = RestockOptions {
         exact_units: Vec::from_iter(is_exact.then_some(u32::from(restock))),
         ignores_write_offs: restock && !is_exact && change_number.is_multiple_of(5),
-        is_amount_expected: false,
+        is_amount_expected: expects_amount,
     };
     submit(client, order, "refunds", change_number, || {
         let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());

@@ -266,6 +266,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             | Command::RequestWithdrawal(id, _)
             | Command::EditOrder(id, _)
             | Command::SetOrderNote(id, _)
+            | Command::ClearOrder(id, _)
             | Command::ResendConfirmation(id) => Some(order_creation_index(id)),
             _ => None,
         },

@@ -47,6 +47,10 @@ export const orders = (transport: Transport) => ({
     resendConfirmation: (id: string, options?: IdempotentOptions): Promise<api.Order> =>
         transport.send({ method: "POST", path: v1`/orders/${id}/confirmation`, keyed: true }, options),
 
+    /** Removes a failed refund or a fraud warning from `do_not_ship`. It moves no money. */
+    clear: (id: string, body: api.ClearanceRequest, options?: IdempotentOptions): Promise<api.Order> =>
+        transport.post(v1`/orders/${id}/clear`, body, options),
+
     /** Makes the cluster read the order's captured amount, refunds and disputes from the provider. */
     sync: (id: string, options?: RequestOptions): Promise<api.Order> =>
         transport.send({ method: "POST", path: v1`/orders/${id}/sync` }, options),

@@ -55,21 +55,17 @@ const OPTION_PARSERS = {
     fail_open_per_minute: optional((text) => parseCount(text, 1, 1_000_000)),
 };
 
-/** The API leaves these off, so the form must send them. */
-const RECOMMENDED_OPTIONS: Partial<Gate> = {
-    silence_grace_seconds: 60,
-    max_missed_turns: 2,
-    count_absent: true,
-    well_known_requests_per_minute: 600,
-    fail_open_per_minute: 600,
-};
-
 const NEW_GATE_OPTIONS: Partial<Gate> = {
     guest_requests_per_minute: 600,
     bypass_well_known: true,
     link_origins: true,
     keep_place_seconds: 3600,
     challenge_percent: 10,
+    silence_grace_seconds: 60,
+    max_missed_turns: 2,
+    count_absent: true,
+    well_known_requests_per_minute: 600,
+    fail_open_per_minute: 600,
 };
 
 function parseLines(text: string): string[] {
@@ -148,7 +144,7 @@ export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
     const [base] = useState(gate);
     const { api_version } = useSession();
     const defaults = api_version === "0.4.0" ? {} : NEW_GATE_OPTIONS;
-    const form = useForm(toValues(base, { ...defaults, ...RECOMMENDED_OPTIONS }));
+    const form = useForm(toValues(base, defaults));
     const [refused, setRefused] = useState<GateDescription>();
 
     async function save(name: string, body: GateDescription, idempotencyKey: string): Promise<void> {

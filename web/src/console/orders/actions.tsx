@@ -10,6 +10,7 @@ import { Checkbox, DialogButton, SelectField, TextField, useForm } from "../kit/
 import { sendOnce } from "../kit/once";
 import { parseCount, tryParse } from "../kit/parse";
 import { useProductNames } from "../products/names";
+import { ClearButtons } from "./do-not-ship";
 import { canRefund, isFinal, refundableAmount } from "./model";
 import { RefundDialog } from "./refund";
 
@@ -31,6 +32,7 @@ export function OrderActions(props: Props): JSX.Element {
                     {(close) => <ResendDialog {...props} onClose={close} />}
                 </DialogButton>
             )}
+            <ClearButtons order={order} onChange={props.onChange} />
             {keptUnits(order.lines) > 0 && order.capture !== "pending" && (
                 <DialogButton label="Return">
                     {(close) => <ReturnDialog {...props} onClose={close} />}

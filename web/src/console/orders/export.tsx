@@ -2,7 +2,8 @@
 
 import type { JSX } from "preact";
 import type { RequestOptions } from "@flashsale/client";
-import { client, Loaded, useLoad } from "../kit";
+import { plural } from "../../shared/format";
+import { client, Loaded, toast, useLoad } from "../kit";
 import { ExportDialog, type FileOptions } from "../kit/export";
 import { Checkbox, SelectField, TextField, useForm } from "../kit/form";
 import { parseText } from "../kit/parse";
@@ -24,6 +25,11 @@ async function fruitfulMatches(filter: Filter, signal?: AbortSignal): Promise<Ma
 
 function describe({ reference, buyer_id }: Match): string {
     return reference ? "Reference" : buyer_id ? "Buyer id" : "Email, name, number or payment id";
+}
+
+function reportHeldBack({ headers }: Response): void {
+    const heldBack = Number(headers.get("Held-Back-Orders"));
+    if (heldBack > 0) toast(`Held back ${plural(heldBack, "order")} that must not ship`);
 }
 
 export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose: () => void }): JSX.Element {
@@ -55,7 +61,7 @@ export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose
                     .filter(Boolean)
                     .join(),
             },
-            options,
+            { ...options, onResponse: reportHeldBack },
         );
     }
 
@@ -71,7 +77,7 @@ export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose
                 The file covers{" "}
                 {isFiltered ? "every order that matches the current search and filters" : "all orders"}.{" "}
                 {isPacking
-                    ? "It has a row for each product to ship, with the address. Ship only the rows whose last column, do_not_ship, is empty."
+                    ? "It has a row for each product to ship, with the address. It leaves out the orders that must not ship."
                     : "It can include orders that must not be shipped. Use the packing list for that."}
             </p>
             <Loaded load={matches} rows={1}>

@@ -10,6 +10,7 @@ import {
     type QueuePatch,
 } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
+import { DRAW_OFFER_SECONDS, drawOfferSeconds } from "../../shared/draws";
 import { count, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
 import { type Binding, Checkbox, ChoiceField, type Form, TextField, TimeField, useForm } from "../kit/form";
@@ -28,7 +29,7 @@ import { MODE_SUMMARIES, MODES } from "../sales/state";
 import { SaleTitle } from "../sales/titles";
 
 const LIST_MAX = 2_000_000;
-export const NEW_DRAW_OFFER_SECONDS = 12 * 3600;
+
 
 export const QUEUE_PARSERS = {
     max_active: (text: string) => parseCount(text, 1, LIST_MAX),
@@ -48,8 +49,8 @@ function toValues(access: Access, products: Product[]) {
     const running = undecidedDraw(access);
     const product = products.find(({ status }) => status !== "archived");
     const offerSeconds = running
-        ? (running.offer_seconds ?? product?.offer_seconds ?? product?.hold_seconds)
-        : NEW_DRAW_OFFER_SECONDS;
+        ? (running.offer_seconds ?? (product && drawOfferSeconds(product)))
+        : DRAW_OFFER_SECONDS;
 
     return {
         mode,

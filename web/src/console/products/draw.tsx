@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { Access, Draw, Product } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
+import { drawOfferSeconds } from "../../shared/draws";
 import { count, dateTime, plural } from "../../shared/format";
 import { client, Details, FormDialog, href, Section, StatusBadge, Tiles, toast, useSession } from "../kit";
 import { DialogButton, TextField, useForm } from "../kit/form";
@@ -114,7 +115,7 @@ export function DrawPanel({
 function offerTime(products: Product[]): string {
     const times = products
         .filter(({ status }) => status !== "archived")
-        .map(({ offer_seconds, hold_seconds }) => offer_seconds ?? hold_seconds);
+        .map(drawOfferSeconds);
     if (times.length === 0) return "";
 
     const range = new Set([Math.min(...times), Math.max(...times)]);

@@ -1,6 +1,7 @@
 // Converts the values of the "New sale" form to the request that creates the sale.
 
 import type { Access, AccessDescription, GroupDescription } from "@flashsale/client";
+import { DRAW_OFFER_SECONDS } from "../../shared/draws";
 import type { Form } from "../kit/form";
 import {
     closingParser,
@@ -12,7 +13,7 @@ import {
     parseText,
     timeParser,
 } from "../kit/parse";
-import { NEW_DRAW_OFFER_SECONDS, QUEUE_PARSERS } from "../products/access";
+import { QUEUE_PARSERS } from "../products/access";
 import { draftParsers, toDraft } from "../products/draft";
 import { defaultPayment } from "../products/model";
 
@@ -43,7 +44,7 @@ export function initialValues() {
         opens_at: "",
         max_active: "50",
         closes_at: "",
-        offer_seconds: formatDuration(NEW_DRAW_OFFER_SECONDS),
+        offer_seconds: formatDuration(DRAW_OFFER_SECONDS),
         one_entry_per_mailbox: true,
         limits_cards: true,
         listed: true,

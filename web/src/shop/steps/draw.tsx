@@ -3,6 +3,7 @@
 import type { Draw as DrawState, DrawEntry } from "@flashsale/client";
 import type { JSX } from "preact";
 import { Notice } from "../../shared/controls";
+import { drawOfferSeconds } from "../../shared/draws";
 import { count, dateTime, isolate } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { until } from "../clock";
@@ -32,7 +33,7 @@ function Postponed({ draw }: { draw: DrawState }): JSX.Element | null {
 }
 
 function TimeToPay({ item, draw }: { item: Item; draw: DrawState }): JSX.Element | null {
-    const wanted = draw.offer_seconds ?? item.offer_seconds ?? item.hold_seconds;
+    const wanted = draw.offer_seconds ?? drawOfferSeconds(item);
     const minutes = Math.floor((item.payment === "external" ? wanted : Math.min(wanted, 86_400)) / 60);
     if (item.payment === "none" || minutes < 2) return null;
 

@@ -1,11 +1,12 @@
 //! JWT verification.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use engine::{BuyerId, UnixMillis};
-use jsonwebtoken::{Header, decode, decode_header};
+use jsonwebtoken::{Algorithm, Header, Validation, decode, decode_header};
 
 use super::cache::{TokenDigest, VerifiedTokenCache};
 use super::claims::{Claims, ClaimsPolicy, VerifiedClaims};
@@ -27,6 +28,8 @@ pub struct JwtVerifier(Arc<VerifierInner>);
 
 struct VerifierInner {
     policy: ClaimsPolicy,
+    /// The library's form of `policy`, for each algorithm that a key can have.
+    validations: Vec<Validation>,
     key_state: RwLock<Arc<KeyState>>,
     /// `None` if the keys do not come from an identity provider.
     fetch_schedule: Option<FetchSchedule>,
@@ -47,8 +50,8 @@ struct KeyState {
     keys: KeySet,
     cache: VerifiedTokenCache,
     /// Encoded headers that name one of `keys`, each including the dot that follows it. A token that starts with one of
-    /// them needs no fetch of new keys.
-    known_headers: [OnceLock<Box<[u8]>>; KNOWN_HEADERS_MAX],
+    /// them needs no fetch of new keys, and its header is not parsed again.
+    known_headers: [OnceLock<(Box<[u8]>, Header)>; KNOWN_HEADERS_MAX],
 }
 
 impl JwtVerifier {
@@ -65,7 +68,9 @@ impl JwtVerifier {
 
     fn build(policy: ClaimsPolicy, keys: KeySet, fetch_schedule: Option<FetchSchedule>) -> JwtVerifier {
         crypto::install_provider();
+        let algorithms = PUBLIC_KEY_ALGORITHMS.into_iter().chain([Algorithm::HS256]);
         JwtVerifier(Arc::new(VerifierInner {
+            validations: algorithms.map(|algorithm| policy.build_validation(algorithm)).collect(),
             policy,
             key_state: RwLock::new(KeyState::new(keys, VerifiedTokenCache::new())),
             fetch_schedule,
@@ -129,7 +134,7 @@ impl JwtVerifier {
             let header =
                 decode_header(token).ok().filter(|it| it.crit.is_none() && !has_other_purpose(it))?;
             state.keys.candidate_keys(&header).ok()?;
-            state.remember_header(token, UNVERIFIED_HEADERS_MAX);
+            state.remember_header(token, &header, UNVERIFIED_HEADERS_MAX);
         }
 
         let digest = state.cache.digest(token);
@@ -151,15 +156,18 @@ impl JwtVerifier {
             match state.cache.contains(digest).then(|| VerifiedClaims::of_verified_token(token)).flatten() {
                 Some(claims) => claims,
                 None => {
-                    let header = decode_header(token).map_err(|_| JwtError::Malformed)?;
+                    let header = match state.known_header(token) {
+                        Some(header) => Cow::Borrowed(header),
+                        None => Cow::Owned(decode_header(token).map_err(|_| JwtError::Malformed)?),
+                    };
                     let are_keys_outdated =
                         self.0.fetch_schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
                     if are_keys_outdated && state.lacks_public_key(&header) {
                         return Err(JwtError::KeysUnavailable);
                     }
                     signature_line::count_check();
-                    let claims = state.verify(token, &header, &self.0.policy)?;
-                    state.remember_header(token, KNOWN_HEADERS_MAX);
+                    let claims = state.verify(token, &header, &self.0)?;
+                    state.remember_header(token, &header, KNOWN_HEADERS_MAX);
                     state.cache.insert(digest, claims.expires_at, now);
                     claims
                 }
@@ -178,14 +186,19 @@ impl KeyState {
     }
 
     fn has_known_header(&self, token: &[u8]) -> bool {
-        self.known_headers.iter().map_while(OnceLock::get).any(|header| token.starts_with(header))
+        self.known_header(token).is_some()
+    }
+
+    fn known_header(&self, token: &[u8]) -> Option<&Header> {
+        let mut known = self.known_headers.iter().map_while(OnceLock::get);
+        known.find(|(encoded, _)| token.starts_with(encoded)).map(|(_, header)| header)
     }
 
     /// Stores the header of `token` in the first free one of `slot_count` slots, unless an earlier slot has it.
-    fn remember_header(&self, token: &[u8], slot_count: usize) {
-        let header = token.split_inclusive(|&byte| byte == b'.').next().unwrap_or(token);
+    fn remember_header(&self, token: &[u8], header: &Header, slot_count: usize) {
+        let encoded = token.split_inclusive(|&byte| byte == b'.').next().unwrap_or(token);
         for slot in &self.known_headers[..slot_count] {
-            if **slot.get_or_init(|| header.into()) == *header {
+            if *slot.get_or_init(|| (encoded.into(), header.clone())).0 == *encoded {
                 break;
             }
         }
@@ -195,11 +208,14 @@ impl KeyState {
         &self,
         token: &[u8],
         header: &Header,
-        policy: &ClaimsPolicy,
+        VerifierInner { policy, validations, .. }: &VerifierInner,
     ) -> Result<VerifiedClaims, JwtError> {
+        let validation = validations.iter().find(|validation| validation.algorithms == [header.alg]);
+        let validation = validation.ok_or(JwtError::NoKeyForAlgorithm)?;
+
         let mut last_error = JwtError::UnknownKey;
         for key in self.keys.candidate_keys(header)? {
-            match decode::<Claims>(token, &key.decoding_key, &policy.build_validation(header.alg)) {
+            match decode::<Claims>(token, &key.decoding_key, validation) {
                 Ok(_) if has_other_purpose(header) => return Err(JwtError::OtherPurpose),
                 Ok(token) => return policy.verify_claims(&token.claims),
                 Err(error) => last_error = error.into(),

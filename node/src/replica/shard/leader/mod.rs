@@ -24,7 +24,7 @@ pub(crate) mod proposer;
 mod stock_claims;
 pub(super) mod stock_lane_shortage;
 
-use engine::{IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis};
+use engine::{Command, IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis};
 
 pub(super) use self::admission::Arrival;
 use self::inflight_batches::{PendingProposal, ProposalMeta};
@@ -161,12 +161,18 @@ impl<R> LeaderState<R> {
     }
 
     /// Queues the commands that initialize the shard, if it needs them and they are not on their way.
-    pub(super) fn maybe_init_shard(&mut self, engine: &Shard, reading: ClockReading, secret: ShardSecret) {
+    pub(super) fn maybe_init_shard(
+        &mut self,
+        engine: &Shard,
+        reading: ClockReading,
+        secret: ShardSecret,
+        repeats: &[Command],
+    ) {
         if !self.is_ready || engine.is_initialized() || !self.pipeline.is_empty() {
             return;
         }
 
-        for init in engine.init_commands(secret.0) {
+        for init in engine.init_commands(secret.0, repeats) {
             let meta = ProposalMeta {
                 waiter: None,
                 claim: None,
