@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use engine::Language;
 
-use crate::handler::api_version::ApiVersion;
 use crate::handler::bot_challenge::BotChallengeConfig;
 use crate::handler::sale_page_config::SalePageConfig;
 use crate::http::assets::Assets;
@@ -18,7 +17,6 @@ use crate::http::server::ConnectionConfig;
 pub struct Config {
     /// Used to recognize session tokens and event pagination cursors that another cluster issued.
     pub cluster_name: String,
-    pub api_version: ApiVersion,
     pub buyer_auth: BuyerAuth,
     /// Sign-in by email, if enabled. It requires [`BuyerAuth::Jwt`].
     pub email_sign_in: Option<EmailSignInConfig>,
@@ -61,7 +59,6 @@ impl Default for Config {
     fn default() -> Config {
         Config {
             cluster_name: String::new(),
-            api_version: ApiVersion::default(),
             buyer_auth: BuyerAuth::Service,
             email_sign_in: None,
             mail_interval: None,

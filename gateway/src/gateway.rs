@@ -88,7 +88,6 @@ impl Gateway {
             mail_interval: config.mail_interval,
             has_test_keys: config.has_test_keys,
             languages: config.languages,
-            api_version: config.api_version,
             metrics,
             metrics_registry,
             scrape_permit: Arc::new(Semaphore::new(1)),

@@ -30,7 +30,6 @@ pub use backend_api::backend::Backend;
 pub use config::{Config, OperatorListener};
 pub use events::json::{EventType, UnknownEventType, event_body, webhook_body};
 pub use gateway::Gateway;
-pub use handler::api_version::ApiVersion;
 pub use handler::bot_challenge::BotChallengeConfig;
 pub use handler::context::DrainFlag;
 pub use handler::sale_page_config::{

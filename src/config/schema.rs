@@ -201,7 +201,6 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("cluster.bootstrap", Boolean, Fixed("true"), "true or false"),
     setting("cluster.auto_heal", Boolean, Fixed("false"), "true or false"),
     setting("cluster.auto_heal_after", Text, Fixed("10m"), "a duration from \"10s\" to \"30d\""),
-    setting("cluster.api_version", Text, Fixed("0.5.0"), "\"0.5.0\", or \"0.4.0\" for the results of that release and earlier ones"),
     setting("node.*.id", Integer, Required, "a number from 1 to 4294967295"),
     setting("node.*.role", Text, Fixed("storage"), "\"storage\" or \"gateway\""),
     setting("node.*.zone", Text, Derived("none"), "a name of 1 to 64 bytes on one line, like \"eu-west-1a\""),

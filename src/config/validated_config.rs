@@ -104,7 +104,6 @@ pub struct ClusterSection {
     pub auto_heal: bool,
     #[serde(deserialize_with = "duration::<_, 10_000, 2_592_000_000>")]
     pub auto_heal_after: Duration,
-    pub api_version: gateway::ApiVersion,
 }
 
 /// Cluster names have the same syntax as product ids.

@@ -37,7 +37,6 @@ pub(super) fn build(
 
     GatewayConfig {
         cluster_name: config.cluster.name.clone(),
-        api_version: config.cluster.api_version,
         buyer_auth,
         email_sign_in: config.auth.email.clone(),
         mail_interval: config.mail_interval(),

@@ -1,4 +1,4 @@
-//! Tests that the smallest requests of each release still create objects with that release's settings.
+//! Tests that the smallest requests still create objects with the documented settings.
 //!
 //! The other tests accept any added field, and an option that a release turns on for new objects looks like one. Here
 //! every setting that is on must be listed, so that no default changes by accident. To change one on purpose, change it
@@ -9,10 +9,6 @@ use reqwest::Method;
 use serde_json::{Map, Value, json};
 
 use super::recorded_call::RecordedCall;
-use super::release::{RELEASES, Release};
-
-/// The node whose `cluster.api_version` is 0.4.0.
-const PINNED_NODE: u64 = 2;
 
 /// These name an object, or follow from the time or the stock.
 const NOT_SETTINGS: [&str; 12] = [
@@ -31,14 +27,14 @@ const NOT_SETTINGS: [&str; 12] = [
 ];
 
 struct Creation {
-    /// In it and in the body, `~` stands for a group of the release.
+    /// In it and in the body, `~` stands for the group's name.
     path: &'static str,
     body: Value,
     /// The settings that are on, beside those in the body.
     defaults: Value,
 }
 
-fn creations(release: Release) -> Vec<Creation> {
+fn creations() -> Vec<Creation> {
     let creation = |path, body, defaults| Creation { path, body, defaults };
     let product = |path| {
         let body = json!({"name": "Cap", "price": {"amount": 900, "currency": "eur"}, "stock": 9});
@@ -49,53 +45,32 @@ fn creations(release: Release) -> Vec<Creation> {
         )
     };
 
-    let mut creations = vec![product("products/~.cap")];
-    if release.rules >= 2 {
-        let queue = json!({"mode": "queue", "max_active": 1});
-        let draw = json!({"mode": "draw", "closes_at": "2090-01-01T00:00:00.000Z"});
-        creations.extend([
-            product("products/~-queue.cap"),
-            creation(
-                "groups/~-queue/access",
-                queue,
-                json!({"admission_seconds": 300, "max_waiting": 2_000_000}),
-            ),
-            product("products/~-draw.cap"),
-            creation("groups/~-draw/access", draw, json!({"draw_delay_seconds": 300})),
-        ]);
-    }
-    if release.rules >= 3 {
-        let quota = json!({"capacity": 5, "products": ["~.cap"]});
-        creations.extend([
-            creation("groups/~", json!({"title": "Caps"}), json!({})),
-            creation("groups/~/quotas/room", quota, json!({"name": "room"})),
-            creation(
-                "groups/~/code-sets/fans",
-                json!({"skips_queue": true}),
-                json!({"name": "fans", "max_uses": 1}),
-            ),
-        ]);
-    }
-    if release.rules >= 4 {
-        let gate = json!({"origins": ["https://shop.example"], "max_active": 1});
-        creations.push(creation("gates/~", gate, gate_defaults(release)));
-    }
-    creations
-}
-
-fn gate_defaults(release: Release) -> Value {
-    let of_0_4 = json!({
+    let queue = json!({"mode": "queue", "max_active": 1});
+    let draw = json!({"mode": "draw", "closes_at": "2090-01-01T00:00:00.000Z"});
+    let quota = json!({"capacity": 5, "products": ["~.cap"]});
+    let gate = json!({"origins": ["https://shop.example"], "max_active": 1});
+    let gate_defaults = json!({
         "name": "~", "max_waiting": 2_000_000, "protect": ["/"], "idle_seconds": 300, "max_age_seconds": 3600,
-        "requests_per_minute": 600, "visitors_per_unit": 2,
-    });
-    let added_in_0_5 = json!({
-        "guest_requests_per_minute": 600, "bypass_well_known": true, "link_origins": true,
-        "keep_place_seconds": 3600, "challenge_percent": 10,
-        // The changelog has the upgrade step for these.
+        "requests_per_minute": 600, "visitors_per_unit": 2, "guest_requests_per_minute": 600,
+        "bypass_well_known": true, "link_origins": true, "keep_place_seconds": 3600, "challenge_percent": 10,
         "silence_grace_seconds": 60, "max_missed_turns": 2, "count_absent": true,
         "well_known_requests_per_minute": 600, "fail_open_per_minute": 600,
     });
-    if release.rules >= 5 { merge(&of_0_4, &added_in_0_5) } else { of_0_4 }
+    vec![
+        product("products/~.cap"),
+        product("products/~-queue.cap"),
+        creation("groups/~-queue/access", queue, json!({"admission_seconds": 300, "max_waiting": 2_000_000})),
+        product("products/~-draw.cap"),
+        creation("groups/~-draw/access", draw, json!({"draw_delay_seconds": 300})),
+        creation("groups/~", json!({"title": "Caps"}), json!({})),
+        creation("groups/~/quotas/room", quota, json!({"name": "room"})),
+        creation(
+            "groups/~/code-sets/fans",
+            json!({"skips_queue": true}),
+            json!({"name": "fans", "max_uses": 1}),
+        ),
+        creation("gates/~", gate, gate_defaults),
+    ]
 }
 
 fn merge(one: &Value, other: &Value) -> Value {
@@ -122,25 +97,20 @@ fn settings_of(object: &Value) -> Map<String, Value> {
 }
 
 #[tokio::test]
-async fn smallest_requests_of_each_release_get_its_settings() {
+async fn smallest_requests_get_the_documented_settings() {
     let mut cluster = Cluster::prepare(ClusterSettings::with_payment_provider());
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
-    cluster.node(PINNED_NODE).set_env("FLASHSALE__CLUSTER__API_VERSION", "0.4.0");
     cluster.start_all().await;
+    let in_group = |text: &str| text.replace('~', "caps");
+    let parse = |value: &Value| in_group(&value.to_string()).parse::<Value>().expect("JSON");
 
-    for release in RELEASES {
-        let node = if release.rules < 5 { PINNED_NODE } else { 1 };
-        let in_group = |text: &str| text.replace('~', release.commit);
-        let parse = |value: &Value| in_group(&value.to_string()).parse::<Value>().expect("JSON");
+    for Creation { path, body, defaults } in creations() {
+        // A group's settings exist from its first product on.
+        let method = if path == "groups/~" { Method::PATCH } else { Method::PUT };
+        let request = ApiRequest::new(method, format!("/v1/{}", in_group(path))).body(parse(&body));
+        let created = RecordedCall::record(&cluster.api, 1, request).await;
 
-        for Creation { path, body, defaults } in creations(release) {
-            // A group's settings exist from its first product on.
-            let method = if path == "groups/~" { Method::PATCH } else { Method::PUT };
-            let request = ApiRequest::new(method, format!("/v1/{}", in_group(path))).body(parse(&body));
-            let created = RecordedCall::record(&cluster.api, node, request).await;
-
-            let expected = parse(&merge(&body, &defaults));
-            assert_eq!(Value::Object(settings_of(&created.response)), expected, "{}", created.path);
-        }
+        let expected = parse(&merge(&body, &defaults));
+        assert_eq!(Value::Object(settings_of(&created.response)), expected, "{}", created.path);
     }
 }

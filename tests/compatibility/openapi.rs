@@ -15,14 +15,7 @@ pub(crate) fn breaking_changes(release: Release, current: &Value) -> Vec<String>
     let is_required_input = |fact: &&String| fact.contains(" request") && fact.ends_with(REQUIRED_SUFFIX);
     let has_released_parent =
         |fact: &&String| fact.rsplit_once('.').is_some_and(|(parent, _)| old.contains(parent));
-    // 0.2.0 listed the error codes as the values of the sale page's `group` by mistake.
-    let is_mistake = |fact: &&String| {
-        let is_code =
-            |code: &str| new.iter().any(|known| known.contains("/problems/") && known.ends_with(code));
-        fact.contains("/shop/{group}")
-            && fact.split_once(" request.path group: ").is_some_and(|(_, code)| is_code(code))
-    };
-    let removed = old.difference(&new).filter(|fact| !is_required_input(fact) && !is_mistake(fact));
+    let removed = old.difference(&new).filter(|fact| !is_required_input(fact));
     let newly_required = new.difference(&old).filter(is_required_input).filter(has_released_parent);
     removed
         .map(|fact| format!("removed: {fact}"))

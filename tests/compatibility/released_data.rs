@@ -323,7 +323,7 @@ async fn record() {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = prepare_cluster(release, "released", &receiver);
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
-    if release.rules >= 6 {
+    if (6..=7).contains(&release.rules) {
         cluster.node(rules_6::PINNED_NODE).set_env("FLASHSALE__CLUSTER__API_VERSION", "0.4.0");
     }
     if release.rules >= 2 {

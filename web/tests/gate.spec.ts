@@ -327,27 +327,6 @@ test("an admin creates, pauses and deletes a gate", async ({ page, site, cluster
     await expect(rowsOf(page, "Activity")).toContainText(["Delete a gate", "Create or replace a gate"]);
 });
 
-test("the form of a new gate shows the defaults of the cluster's API version", async ({ page }) => {
-    const cluster = await Cluster.single("", `api_version = "0.4.0"`);
-    try {
-        await signIn(page, cluster, "#/gates");
-        const dialog = await open(page, "New gate");
-        await page.getByText("More options").click();
-        await expect(dialog.getByLabel("Keep absent places for")).toHaveValue("");
-        await dialog.getByLabel("One turn covers every host").check();
-        await submit(page, "Save", {
-            Name: "shop",
-            Origins: "https://shop.example",
-            "Visitors at once": "9",
-        });
-
-        const gate = await cluster.call("GET", "/v1/gates/shop");
-        expect([gate.link_origins, gate.keep_place_seconds]).toEqual([true, undefined]);
-    } finally {
-        await cluster.stop();
-    }
-});
-
 test("an edit turns on no limit, and offers a cookie domain for several hosts", async ({
     page,
     site,

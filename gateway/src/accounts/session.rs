@@ -73,8 +73,6 @@ struct SessionJson<'a> {
     name: &'a str,
     /// The name of the cluster.
     cluster: &'a str,
-    /// The release whose defaults new objects get, from `cluster.api_version`.
-    api_version: &'static str,
     #[schema(schema_with = schemas::time)]
     expires_at: Timestamp,
 }
@@ -136,7 +134,6 @@ fn session_response(context: &HandlerContext, Session { token, expires_at, .. }:
             role: token.role.as_str(),
             name: &token.name,
             cluster: cluster_name,
-            api_version: context.api_version.as_str(),
             expires_at: Timestamp(expires_at),
         },
     )

@@ -105,7 +105,7 @@ async fn put_gate(
     request.raise_body_limit(BODY_BYTES_MAX);
     let body = request.parse_body::<GateBody>().await?;
     let setting_for_addresses = setting_for_addresses(&body);
-    let mut action = to_action(body)?;
+    let action = to_action(body)?;
     let context = request.authorize()?;
 
     if let Some(setting) = setting_for_addresses.filter(|_| !context.limiter.trusts_any_proxy()) {
@@ -127,9 +127,6 @@ async fn put_gate(
         })?;
     }
 
-    if let GateAction::Put { extension, .. } = &mut action {
-        context.pin_gate(context.shard_of(&ProductId::from(&name)), extension);
-    }
     change(&gates, name, action, request).await
 }
 

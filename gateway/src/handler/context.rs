@@ -18,7 +18,6 @@ use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use super::api_request::ApiRequest;
-use super::api_version::ApiVersion;
 use super::bot_challenge::ChallengeEnforcer;
 use super::decline_tracker::DeclineTracker;
 use super::download::Downloads;
@@ -49,7 +48,6 @@ pub(crate) struct HandlerContext(Arc<HandlerState>);
 /// State shared by all handlers.
 pub(crate) struct HandlerState {
     pub(crate) cluster_name: String,
-    pub(crate) api_version: ApiVersion,
     pub(crate) backend: Backend,
     pub(crate) assets: Assets,
     /// Whether the listeners serve HTTPS.

@@ -2,7 +2,6 @@
 
 pub(crate) mod access_code;
 pub(crate) mod api_request;
-pub(crate) mod api_version;
 pub(crate) mod bot_challenge;
 pub(crate) mod context;
 pub(crate) mod decline_tracker;

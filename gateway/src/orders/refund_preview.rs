@@ -82,7 +82,6 @@ async fn preview_refund(PathId(id): PathId<OrderId>, mut request: ApiRequest) ->
     let order = read_changeable_order(&context, &operator, id, request.deadline).await?;
     let refunds = read_refunds(&context, id, request.deadline).await?;
     set_amount_step(&context, &order, &mut refund);
-    context.pin_refund(shard, &mut refund);
     let rules = context.backend.shard_client.state_machine_version(shard);
     let has_exact_restocks = Feature::ExactRestocks.is_in(rules);
     if !has_exact_restocks && !refund.extension.exact_units.is_empty() {

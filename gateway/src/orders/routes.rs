@@ -116,11 +116,10 @@ async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) 
     let scoped_key =
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
 
-    if operator.role == Role::Service || refund.lines.is_some() || context.may_pin_refund(&refund) {
+    if operator.role == Role::Service || refund.lines.is_some() {
         let order = read_changeable_order(&context, &operator, order, request.deadline).await?;
         set_amount_step(&context, &order, &mut refund);
     }
-    context.pin_refund(shard, &mut refund);
     // Older rules cannot check the amount, but they pay no other.
     refund.extension.is_amount_expected &= context.has(Feature::ExpectedRefunds, shard);
 

@@ -6,7 +6,6 @@ mod access_events;
 mod access_mode;
 mod after_sale;
 mod api_reference;
-mod api_version;
 mod assets;
 mod audit_and_cluster;
 mod backend_errors;

@@ -15,9 +15,6 @@ use super::super::recorded_call::{json_str, request_from_line};
 /// For a request without a body.
 pub(super) const EMPTY: Value = Value::Null;
 
-/// The node whose `cluster.api_version` is 0.4.0.
-pub(super) const PINNED_NODE: u64 = 2;
-
 /// One run of a case. It has its own group, with the products `a` and `b`.
 pub(super) struct Case<'a> {
     pub(super) cluster: &'a Cluster,

@@ -17,7 +17,7 @@ use engine::{Feature, MAX_STATE_MACHINE_VERSION};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 
-use self::case::{Case, PINNED_NODE};
+use self::case::Case;
 use super::TIMEOUT;
 use crate::e2e::sign_in::with_sign_in_by_email;
 
@@ -108,7 +108,8 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::DrawMailboxes => rules_6::draw_mailboxes(case).await,
         Feature::ExactRestocks => rules_6::exact_restocks(case).await,
         Feature::GateTurns => rules_6::gate_turns(case).await,
-        Feature::PinnedResults => rules_6::pinned_results(case).await,
+        // Only the logs of earlier releases have such commands.
+        Feature::PinnedResults => {}
         Feature::ProtectedPayments => rules_6::protected_payments(case).await,
         Feature::RepeatedCheckouts => rules_6::repeated_checkouts(case).await,
         Feature::SelfHealing => rules_6::self_healing(case).await,
@@ -175,7 +176,6 @@ async fn each_feature_starts_with_its_rules_version() {
     configure(&cluster);
     let provider = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.node(OLD_NODE).set_env(RULES_VARIABLE, OLDEST_VERSION);
-    cluster.node(PINNED_NODE).set_env("FLASHSALE__CLUSTER__API_VERSION", "0.4.0");
     cluster.start_all().await;
     await_rules(&cluster, OLDEST_VERSION).await;
 

@@ -4,7 +4,7 @@ use cluster::{ApiResponse, wait_until_some};
 use serde_json::{Value, json};
 
 use super::super::TIMEOUT;
-use super::case::{Case, EMPTY, PINNED_NODE};
+use super::case::{Case, EMPTY};
 
 pub(super) async fn shared_payments(case: &Case<'_>) {
     let confirm = async |hold: &str| {
@@ -72,28 +72,6 @@ pub(super) async fn gate_turns(case: &Case<'_>) {
     gate["max_missed_turns"] = json!(2);
     case.needs_upgrade("PUT gates/~", gate).await;
     case.expect(&case.ok("GET gates/~", EMPTY).await["max_missed_turns"], json!([null, 2]));
-}
-
-/// While an older node runs, a pinned one must give the same results, and refuse nothing.
-pub(super) async fn pinned_results(case: &Case<'_>) {
-    let send_pinned = async |line: &str, body| {
-        // The usual retry would go on to a node that is not pinned.
-        let request = case.request(line, body);
-        let response = wait_until_some("the pinned node answers", TIMEOUT, async || {
-            case.cluster.api.client.send(PINNED_NODE, &request).await.ok().filter(ApiResponse::is_final)
-        })
-        .await;
-        assert!(response.is_success(), "{line}: {response:?}");
-        response.body
-    };
-
-    let gate =
-        send_pinned("PUT gates/~", json!({"origins": ["https://shop.example"], "max_active": 1})).await;
-    case.expect(&gate["challenge_percent"], json!([10, null]));
-
-    let order = order_with_refunded_return(case).await;
-    send_pinned(&format!("POST {order}/refunds"), json!({"restock": true})).await;
-    case.expect(&case.ok(&format!("GET {order}"), EMPTY).await["returned_quantity"], json!([1, 2]));
 }
 
 pub(super) async fn protected_payments(case: &Case<'_>) {

@@ -4,7 +4,7 @@ import type { Gate, GateDescription } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Notice } from "../../shared/controls";
-import { client, FormDialog, href, navigate, statusOf, toast, useSession } from "../kit";
+import { client, FormDialog, href, navigate, statusOf, toast } from "../kit";
 import { Checkbox, type Form, MoreOptions, TextField, TimeField, useForm } from "../kit/form";
 import {
     formatDuration,
@@ -87,8 +87,8 @@ function parseGrace(text: string): number {
     throw new InputError("Enter a duration from 10 seconds to 10 minutes.");
 }
 
-function toValues(gate: Gate | undefined, newOptions: Partial<Gate>) {
-    const options: Partial<Gate> = gate ?? newOptions;
+function toValues(gate: Gate | undefined) {
+    const options: Partial<Gate> = gate ?? NEW_GATE_OPTIONS;
     return {
         name: gate?.name ?? "",
         origins: gate?.origins.join("\n") ?? "",
@@ -142,8 +142,6 @@ type Props = { gate?: Gate; onChange: () => void; onClose: () => void };
 
 export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
     const [base] = useState(gate);
-    const { api_version } = useSession();
-    const defaults = api_version === "0.4.0" ? {} : NEW_GATE_OPTIONS;
     const form = useForm(toValues(base, defaults));
     const [refused, setRefused] = useState<GateDescription>();
 

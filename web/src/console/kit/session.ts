@@ -6,7 +6,7 @@ import { Store, useStore } from "./store";
 // The retries outlast an election. After that, the operator should see the error.
 export const client = new Flashsale({ session: true, maxRetries: 4 });
 
-export type Session = { name: string; role: string; cluster: string; api_version?: string };
+export type Session = { name: string; role: string; cluster: string };
 
 /** `ended` means that the server rejected a session that it had accepted before. */
 export const sessionStore = new Store<Session | "unknown" | "signed_out" | "ended">("unknown");
