@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 use draw::{
     BeaconChain, BeaconError, FormatError, Proof, VerifyError, VerifyOptions, format_time, parse_hex,
 };
-use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 use serde::Serialize;
 
 use crate::output;
@@ -96,11 +95,11 @@ pub fn run(args: &VerifyArgs) -> Result<(), Error> {
 
 fn verify(args: &VerifyArgs) -> Result<DrawVerificationReport, Error> {
     let chain = match &args.chain {
-        Some(path) => BeaconChain::from_info_json(&read_text(path, CHAIN_FILE_BYTES_MAX)?)
+        Some(path) => BeaconChain::from_info_json(read_text(path, CHAIN_FILE_BYTES_MAX)?.as_bytes())
             .map_err(|source| Error::Chain { path: path.clone(), source })?,
         None => BeaconChain::quicknet(),
     };
-    let proof = Proof::from_json(&read_text(&args.file, PROOF_BYTES_MAX)?)
+    let proof = Proof::from_json(read_text(&args.file, PROOF_BYTES_MAX)?.as_bytes())
         .map_err(|source| Error::Format { path: display_name(&args.file), source })?;
     match proof.verify(&chain, &VerifyOptions { ticket: args.ticket, commitment: args.commitment }) {
         Ok(report) => Ok(DrawVerificationReport::new(report, &chain)),
@@ -117,19 +116,9 @@ fn display_name(path: &Path) -> PathBuf {
     if is_stdin(path) { "stdin".into() } else { path.to_owned() }
 }
 
-/// Reads JSON in UTF-8 or UTF-16, and returns it as UTF-8 without a byte order mark.
-fn read_text(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
-    let bytes =
-        read_bytes(path, bytes_max).map_err(|source| Error::Read { path: display_name(path), source })?;
-    // JSON starts with an ASCII character, so a zero in the first two bytes indicates UTF-16. If there is a
-    // byte order mark, `decode` follows it instead of this guess.
-    let encoding = match bytes[..] {
-        [0, ..] => UTF_16BE,
-        [_, 0, ..] => UTF_16LE,
-        [first, ..] if first.is_ascii() => return Ok(bytes),
-        _ => UTF_8,
-    };
-    Ok(encoding.decode(&bytes).0.into_owned().into_bytes())
+fn read_text(path: &Path, bytes_max: u64) -> Result<String, Error> {
+    let read = || Ok(catalog::text::decode(&read_bytes(path, bytes_max)?, None)?.0.into_owned());
+    read().map_err(|source| Error::Read { path: display_name(path), source })
 }
 
 fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {

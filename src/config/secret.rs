@@ -100,20 +100,14 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Reads an environment variable and removes any byte order mark and line ending. A value that was set with
-/// `$(cat FILE)` can contain them.
+/// Reads an environment variable without its line ending.
 pub fn env_var(name: &str) -> Option<String> {
     std::env::var_os(name).as_deref().map(decode_env_value)
 }
 
-/// Converts a variable's value to a string. The value may come from a Windows text file, so this drops any
-/// byte order mark and line ending. ASCII text from a UTF-16 file works too, because the shell has already
-/// dropped its NUL bytes.
+/// A value that was set with `$(cat FILE)` keeps the carriage return of a Windows file.
 pub(super) fn decode_env_value(value: &OsStr) -> String {
-    const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
-    let bytes = value.as_encoded_bytes();
-    let bytes = BYTE_ORDER_MARKS.into_iter().find_map(|mark| bytes.strip_prefix(mark)).unwrap_or(bytes);
-    String::from_utf8_lossy(bytes).trim_end_matches(['\r', '\n']).to_owned()
+    value.to_string_lossy().trim_end_matches(['\r', '\n']).to_owned()
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ impl JwtKeyFetcher {
         if self.last_keys_response.as_ref() == Some(&body) {
             return Ok(None);
         }
-        let keys = KeySet::parse_published(&KeyFile::normalize_encoding(&body));
+        let keys = KeySet::parse_published(&KeyFile::decode(&body).unwrap_or_default());
         let keys = keys.map_err(|cause| FetchError::InvalidKeys { url, cause })?;
         self.last_keys_response = Some(body);
         Ok(Some(keys))

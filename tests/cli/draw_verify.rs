@@ -69,8 +69,7 @@ fn text_from_the_proof_cannot_control_the_terminal() {
 
 #[test]
 fn a_proof_is_read_from_windows_files_and_stdin() {
-    let without_bom = PROOF_JSON.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for contents in windows_encodings(PROOF_JSON).into_iter().chain([without_bom]) {
+    for contents in windows_encodings(PROOF_JSON) {
         assert_prints(&run_draw_verify(contents, &[]), COMMITMENT);
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));

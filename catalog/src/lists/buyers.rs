@@ -38,8 +38,8 @@ pub const BUYER_IDS: ListKind = ListKind {
 
 /// Returns the items of a file, in order and without duplicates. If `column_name` is given, reads them
 /// from the column with that header.
-pub fn parse_file(bytes: &[u8], kind: &ListKind, column_name: Option<&str>) -> Result<Vec<String>, Error> {
-    read_list(bytes, kind, column_name).map(|list| list.items)
+pub fn parse_file(text: &str, kind: &ListKind, column_name: Option<&str>) -> Result<Vec<String>, Error> {
+    read_list(text, kind, column_name).map(|list| list.items)
 }
 
 /// Validates a buyer id as the server does. An address with an international domain becomes ASCII.
@@ -83,14 +83,14 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<String>, Error> {
-        parse_file(text.as_bytes(), &BUYER_IDS, None)
+        parse_file(text, &BUYER_IDS, None)
     }
 
     #[test]
     fn common_list_and_csv_formats_parse_to_the_same_ids() {
         for text in [
             "auth0|1\n007\n",
-            "\u{feff}\r\n auth0|1 \r\n\r\n\"007\"\r\nauth0|1",
+            "\r\n auth0|1 \r\n\r\n\"007\"\r\nauth0|1",
             "Buyer ID\rauth0|1\r=\"007\"\r",
             "E-mail\nauth0|1,\n'007,\n,\n",
             "auth0|1;\n007;\n",
@@ -99,7 +99,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), Ok(vec!["auth0|1".to_owned(), "007".to_owned()]), "{text:?}");
         }
-        assert_eq!(parse_file(b"id|Email\n1|a@b.c", &BUYER_IDS, Some("email")), Ok(vec!["a@b.c".to_owned()]));
+        assert_eq!(parse_file("id|Email\n1|a@b.c", &BUYER_IDS, Some("email")), Ok(vec!["a@b.c".to_owned()]));
         assert_eq!(parse("\"a,b\""), Ok(vec!["a,b".to_owned()]));
     }
 
@@ -131,6 +131,6 @@ mod tests {
             let result = parse(text).map_err(|error| error.to_string());
             assert!(result.as_ref().is_err_and(|error| error.contains(expected)), "{text:?}: {result:?}");
         }
-        assert_eq!(parse_file(b"a\nb", &BUYER_IDS, Some("email")), Err(Error::NoColumn("email".to_owned())));
+        assert_eq!(parse_file("a\nb", &BUYER_IDS, Some("email")), Err(Error::NoColumn("email".to_owned())));
     }
 }

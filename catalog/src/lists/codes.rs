@@ -50,8 +50,8 @@ pub struct CodeList {
 }
 
 /// Reads one code per line, or one column of a CSV file.
-pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<CodeList, Error> {
-    let read = |kind| read_list(bytes, kind, column_name);
+pub fn parse_file(text: &str, column_name: Option<&str>) -> Result<CodeList, Error> {
+    let read = |kind| read_list(text, kind, column_name);
     let mut notes = Vec::new();
     // A guess must not refuse a list: `GIFTVOUCHER` can be a code.
     let list = match read(&ACCESS_CODES) {
@@ -170,12 +170,12 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> CodeList {
-        parse_file(text.as_bytes(), None).expect(text)
+        parse_file(text, None).expect(text)
     }
 
     #[test]
     fn codes_are_normalized_before_duplicates_are_dropped() {
-        let codes = read_list(b"Name;Voucher code\nJo;fan-club 1\nAl;FANCLUB1\nEd;007", &ACCESS_CODES, None);
+        let codes = read_list("Name;Voucher code\nJo;fan-club 1\nAl;FANCLUB1\nEd;007", &ACCESS_CODES, None);
         assert_eq!(codes.map(|list| list.items), Ok(vec!["FANCLUB1".to_owned(), "007".to_owned()]));
     }
 

@@ -6,7 +6,7 @@ use engine::limits::ACCESS_ENTRIES_MAX;
 
 use crate::options::FILE_BYTES_MAX;
 use crate::sheet::builder::{HEADER_SEARCH_ROWS_MAX, is_padding};
-use crate::sheet::{self, delimited};
+use crate::sheet::delimited;
 use crate::values::cell::{FORMULA_ERRORS, is_rounded_number, without_text_marker};
 use crate::values::header::normalize_header;
 use crate::values::text;
@@ -29,7 +29,7 @@ pub struct ListKind {
 pub enum Error {
     #[error("the file has more than {} MiB or {ACCESS_ENTRIES_MAX} entries; split it", FILE_BYTES_MAX >> 20)]
     TooLarge,
-    #[error("the file is not a list or a CSV file in a known encoding; save it as CSV (UTF-8)")]
+    #[error("the file is not a list or a CSV file; save it as CSV (UTF-8)")]
     UnknownFormat,
     #[error("the file has no {0}s")]
     Empty(&'static str),
@@ -50,17 +50,16 @@ pub(crate) struct List {
     pub(crate) filled_columns: BTreeSet<usize>,
 }
 
-pub(crate) fn read_list(bytes: &[u8], kind: &ListKind, column_name: Option<&str>) -> Result<List, Error> {
-    if bytes.len() > FILE_BYTES_MAX {
+pub(crate) fn read_list(text: &str, kind: &ListKind, column_name: Option<&str>) -> Result<List, Error> {
+    if text.len() > FILE_BYTES_MAX {
         return Err(Error::TooLarge);
     }
-    let (text, _) = sheet::decode_text(bytes, None).map_err(|_| Error::UnknownFormat)?;
     // Reject JSON explicitly. Otherwise a line with only a bracket would be accepted as a buyer id.
     if text.trim_start().starts_with(['[', '{']) {
         return Err(Error::UnknownFormat);
     }
 
-    let text = delimited::unify_line_breaks(&text);
+    let text = delimited::unify_line_breaks(text);
     let (separator, header) = detect_layout(&text, kind, column_name);
     let (bytes, unclosed_row) = delimited::normalize_csv(&text, separator);
     if let Some(row) = unclosed_row {

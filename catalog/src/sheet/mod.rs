@@ -5,11 +5,7 @@ pub(crate) mod delimited;
 mod json;
 mod xlsx;
 
-use std::borrow::Cow;
 use std::collections::HashSet;
-
-use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::options::ParseOptions;
 use crate::report::{Error, ImportReport};
@@ -37,7 +33,10 @@ pub(crate) fn read_sheet(
             "this is an XLS or password-protected workbook; save it as XLSX without a password".into(),
         ));
     } else {
-        let (text, encoding) = decode_text(bytes, options.encoding.as_deref())?;
+        let encoding = options.encoding.as_deref().map(text::parse_encoding).transpose();
+        let encoding = encoding.map_err(|error| Error::InvalidOption(error.into()))?;
+        let (text, encoding) = text::decode(bytes, encoding)
+            .map_err(|error| Error::Unreadable(message::ENCODING.after(error.to_string())))?;
         report.encoding = Some(encoding);
         let mut lines = text.lines().map(|line| line.trim_start_matches(|c| is_padding(c) || c == '['));
         let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
@@ -76,53 +75,4 @@ fn name_unnamed_columns(Sheet { header, rows, .. }: &mut Sheet) {
         header.cells.push(Cell { column, kind: CellKind::Text, text });
     }
     header.cells.sort_by_key(|cell| cell.column);
-}
-
-/// Decodes `bytes` as text, and also returns the name of the encoding. A byte order mark decides the encoding
-/// if there is one. Otherwise `encoding_label` names the encoding. Without either, the encoding is guessed.
-pub(crate) fn decode_text<'a>(
-    bytes: &'a [u8],
-    encoding_label: Option<&str>,
-) -> Result<(Cow<'a, str>, &'static str), Error> {
-    let encoding = match encoding_label {
-        Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
-            Error::InvalidOption(
-                format!("unknown encoding {label:?}; use a name such as windows-1252").into(),
-            )
-        })?,
-        None => detect_encoding(bytes),
-    };
-
-    let (text, encoding, is_malformed) = encoding.decode(bytes);
-    if is_malformed {
-        let line =
-            1 + text.chars().take_while(|&c| c != char::REPLACEMENT_CHARACTER).filter(|&c| c == '\n').count();
-        let cause = format!("line {line} is not valid {}", encoding.name());
-        return Err(Error::Unreadable(message::ENCODING.after(cause)));
-    }
-    if text.contains('\0') {
-        return Err(Error::Unreadable(
-            "the file is neither text nor XLSX; save it as CSV (UTF-8) or XLSX".into(),
-        ));
-    }
-    Ok((text, encoding.name()))
-}
-
-fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
-    match bytes {
-        [_, 0, ..] => return UTF_16LE,
-        [0, _, ..] => return UTF_16BE,
-        _ => {}
-    }
-    // Choose UTF-8 even if a few bytes are invalid, so that decoding reports the damage. A legacy code page
-    // would accept the file and garble all its non-ASCII characters.
-    let (valid_count, invalid_count) = bytes.utf8_chunks().fold((0, 0), |(valid, invalid), chunk| {
-        (valid + chunk.valid().chars().filter(|c| !c.is_ascii()).count(), invalid + chunk.invalid().len())
-    });
-    if valid_count >= invalid_count {
-        return UTF_8;
-    }
-    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
-    detector.feed(bytes, true);
-    detector.guess(None, Utf8Detection::Deny)
 }

@@ -139,7 +139,7 @@ fn import_is_unaffected_by_separator_encoding_header_case_and_title_row() {
             .replace(';', separator);
         let with_bom = format!("\u{feff}{text}");
         let utf16: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for bytes in [with_bom.as_bytes(), &utf16, &utf16[2..], &encoding_rs::WINDOWS_1252.encode(&text).0] {
+        for bytes in [text.as_bytes(), with_bom.as_bytes(), &utf16] {
             let plan = plan_import(bytes);
             assert_eq!(
                 (planned_values(&plan, "/product"), planned_values(&plan, "/row")),

@@ -136,6 +136,12 @@ impl<'a> Case<'a> {
     }
 }
 
+impl Case<'_> {
+    fn text(&self) -> String {
+        crate::text::decode(&self.file, None).expect("a list is text").0.into_owned()
+    }
+}
+
 fn save_as(text: &str, format: &str) -> Vec<u8> {
     let cell = |text: &str| match text.parse::<f64>() {
         Ok(_) => format!("<c><v>{text}</v></c>"),
@@ -171,8 +177,8 @@ fn run(text: &str) -> Outcome {
     let case = Case::parse(text);
     let list = match case.kind {
         "sheet" => return run_sheet(&case),
-        "buyers" => buyers::parse_file(&case.file, &buyers::BUYER_IDS, case.column).map(|ids| (ids, false)),
-        "codes" => codes::parse_file(&case.file, case.column)
+        "buyers" => buyers::parse_file(&case.text(), &buyers::BUYER_IDS, case.column).map(|ids| (ids, false)),
+        "codes" => codes::parse_file(&case.text(), case.column)
             .map(|list| (list.codes, !list.notes.is_empty() || !list.column_warnings.is_empty())),
         kind => panic!("unknown kind {kind}"),
     };

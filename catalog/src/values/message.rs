@@ -85,8 +85,8 @@ macro_rules! remedies {
 remedies! {
     TOO_LARGE = "file_too_large", "split it", "split it, or use `flashsale product import`";
     ENCODING = "wrong_encoding",
-        "save the file as UTF-8 or pass --encoding",
-        "save the file as UTF-8 or set the `encoding` option";
+        "save the file as CSV (UTF-8) or XLSX, or pass --encoding",
+        "save the file as CSV (UTF-8) or XLSX, or set the `encoding` option";
     SHEET = "sheet_needed", "choose one with --sheet", "choose one with the `sheet` option";
     NAME_COLUMNS = "mapping_needed",
         "name other columns with --map \"HEADER=field\"",

@@ -1,16 +1,52 @@
-//! Reads UTF-8 and UTF-16 text files, and normalizes text.
+//! Turns bytes into text, and normalizes it.
 
 use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+pub use encoding_rs::Encoding;
 use encoding_rs::UTF_8;
 
 /// Far more than any configuration, secret, template or product needs. Parsed text takes many times its size.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Reads a file or pipe as UTF-8, or as UTF-16 if it starts with a UTF-16 byte order mark. Drops the mark.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line} is not valid {encoding}")]
+pub struct InvalidText {
+    line: usize,
+    encoding: &'static str,
+}
+
+impl From<InvalidText> for io::Error {
+    fn from(error: InvalidText) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, format!("{error}; save the file as UTF-8"))
+    }
+}
+
+/// A byte order mark decides the encoding, or else `encoding`, or else it is UTF-8. Nothing is guessed, because a wrong
+/// code page garbles names without an error. Also returns the encoding's name.
+pub fn decode<'a>(
+    bytes: &'a [u8],
+    encoding: Option<&'static Encoding>,
+) -> Result<(Cow<'a, str>, &'static str), InvalidText> {
+    let (text, encoding, is_malformed) = encoding.unwrap_or(UTF_8).decode(bytes);
+    // UTF-16 without a mark is valid UTF-8, with a zero in every other place.
+    let is_invalid = |c| c == '\0' || (is_malformed && c == char::REPLACEMENT_CHARACTER);
+    match text.find(is_invalid) {
+        None => Ok((text, encoding.name())),
+        Some(at) => {
+            Err(InvalidText { line: 1 + text[..at].matches('\n').count(), encoding: encoding.name() })
+        }
+    }
+}
+
+pub fn parse_encoding(label: &str) -> Result<&'static Encoding, String> {
+    Encoding::for_label(label.as_bytes())
+        .ok_or_else(|| format!("unknown encoding {label:?}; use a name such as windows-1252"))
+}
+
+/// Reads and [decodes](decode) a file or pipe.
 pub fn read(path: &Path) -> io::Result<String> {
     read_up_to(path, FILE_BYTES_MAX)
 }
@@ -24,13 +60,7 @@ pub fn read_up_to(path: &Path, bytes_max: u64) -> io::Result<String> {
             format!("the file is larger than {} MiB; check that it is the right one", bytes_max >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, cause));
     }
-    match UTF_8.decode(&bytes) {
-        (text, _, false) => Ok(text.into_owned()),
-        (_, encoding, true) => Err(io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("the file is not valid {}; save it as UTF-8", encoding.name()),
-        )),
-    }
+    Ok(decode(&bytes, None)?.0.into_owned())
 }
 
 /// Normalizes to Unicode NFC. A SKU that contains `ö` then compares equal whether the `ö` was saved as one

@@ -15,7 +15,7 @@ use super::product_body::ProductPatch;
 pub struct ImportPreview {
     /// The detected set of columns: `plain`, `shopify`, `woocommerce`, `vendure` or `magento`.
     pub layout: String,
-    /// The detected text encoding. Null for a workbook.
+    /// The text encoding. Null for a workbook.
     pub encoding: Option<String>,
     /// The first 500 columns.
     pub columns: Vec<ImportColumn>,

@@ -80,7 +80,7 @@ fn query_parameters() -> [Parameter; 17] {
             one_of(&["point", "comma"]),
             "Needed only for ambiguous numbers such as 1.299.",
         ),
-        ("encoding", text(), "The text encoding, such as `windows-1250`, if the detected one is wrong."),
+        ("encoding", text(), "The encoding, such as `windows-1252`, unless it is UTF-8 or has a byte order mark."),
         ("sheet", text(), "The worksheet to read, if several have products."),
         ("map", text(), "Columns to read as fields, such as `Unit cost=price`, one per line."),
         ("ignore", text(), "The headers of columns not to read, one per line."),

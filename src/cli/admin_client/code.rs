@@ -7,6 +7,7 @@ use api_model::request::{Body, CodeCheckBody, CodeListBody, CodeSetBody};
 use api_model::{CodeJson, CodeSetJson, CodeSetListJson};
 use catalog::buyers;
 use catalog::codes::CodeList;
+use catalog::text::Encoding;
 use clap::Subcommand;
 use engine::limits::CODES_PER_COMMAND;
 use jiff::tz::TimeZone;
@@ -103,6 +104,9 @@ pub struct CodeArgs {
     /// The header of the file's column of codes, if it is not code.
     #[arg(long, value_name = "HEADER", requires = "file")]
     column: Option<String>,
+    /// The file's encoding, such as windows-1252, unless it is UTF-8 or has a byte order mark.
+    #[arg(long, value_name = "NAME", requires = "file", value_parser = catalog::text::parse_encoding)]
+    encoding: Option<&'static Encoding>,
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
@@ -244,8 +248,8 @@ impl CodeArgs {
             return Ok(CodeList { codes, notes: Vec::new(), column_warnings: Vec::new() });
         };
         let invalid = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
-        let bytes = input_file::read_list(path).map_err(|it| invalid(it.to_string()))?;
-        let list = catalog::codes::parse_file(&bytes, self.column.as_deref())
+        let text = input_file::read_list(path, self.encoding).map_err(|it| invalid(it.to_string()))?;
+        let list = catalog::codes::parse_file(&text, self.column.as_deref())
             .map_err(|it| invalid(it.to_string()))?;
         for note in &list.notes {
             output::print_note(note);

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use catalog::text::Encoding;
+
 /// Reads a file, or stdin for `-`. Reads at most one byte more than `bytes_max`, which is enough for a parser
 /// to reject an oversized file.
 pub(super) fn read_file_or_stdin(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
@@ -15,8 +17,11 @@ pub(super) fn read_file_or_stdin(path: &Path, bytes_max: usize) -> io::Result<Ve
 }
 
 /// Reads a list for [`catalog::buyers::parse_file`].
-pub(super) fn read_list(path: &Path) -> io::Result<Vec<u8>> {
+pub(super) fn read_list(path: &Path, encoding: Option<&'static Encoding>) -> io::Result<String> {
     let bytes = read_file_or_stdin(path, catalog::FILE_BYTES_MAX)?;
     catalog::check_list_rows(&bytes).map_err(io::Error::other)?;
-    Ok(bytes)
+    let (text, _) = catalog::text::decode(&bytes, encoding).map_err(|error| {
+        io::Error::other(format!("{error}; save the file as CSV (UTF-8), or pass --encoding"))
+    })?;
+    Ok(text.into_owned())
 }

@@ -51,5 +51,5 @@ fn read_pem_file(path: &Path) -> Result<Vec<u8>, Error> {
     if text.len() as u64 > FILE_BYTES_MAX {
         return Err(Error::TooLarge { path: path.to_owned(), max: FILE_BYTES_MAX });
     }
-    Ok(KeyFile::normalize_encoding(&text))
+    KeyFile::decode(&text).map_err(unreadable)
 }

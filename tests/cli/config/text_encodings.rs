@@ -77,7 +77,7 @@ async fn pasted_cors_origin_and_token_and_reencoded_backup_manifest_are_accepted
         "https://shop.example"
     );
 
-    let (backup, token) = (cluster.file_path("backup"), format!("\u{feff}{ADMIN_TOKEN}\r"));
+    let (backup, token) = (cluster.file_path("backup"), format!("{ADMIN_TOKEN}\r"));
     let run =
         run_flashsale(&["backup", "--url", &url, "--out", path_str(&backup)], &[("FLASHSALE_TOKEN", &token)]);
     assert_eq!(run.status, 0, "{}", run.stderr);

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use api_model::request::{BeaconSignatureBody, ExclusionBody};
 use clap::Subcommand;
 use draw::{SignedRound, parse_hex};
-use encoding_rs::UTF_8;
 use serde_json::json;
 
 use super::{GroupArgs, display, entries};
@@ -170,8 +169,8 @@ fn read_signature_file(path: &Path) -> Result<BeaconSignatureBody, Error> {
     let usage_error = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
     let bytes = input_file::read_file_or_stdin(path, SIGNATURE_FILE_BYTES_MAX)
         .map_err(|error| usage_error(error.to_string()))?;
-    // Decode as UTF-8, unless a byte order mark names another encoding.
-    parse_signature_body(&UTF_8.decode(&bytes).0).map_err(usage_error)
+    let (text, _) = catalog::text::decode(&bytes, None).map_err(|error| usage_error(error.to_string()))?;
+    parse_signature_body(&text).map_err(usage_error)
 }
 
 /// Builds the request body from a hexadecimal signature or a relay's JSON response. For a relay's response,

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use api_model::request::AdmissionBody;
 use catalog::buyers;
+use catalog::text::Encoding;
 use engine::limits::ADMIT_BUYERS_MAX;
 use jiff::tz::TimeZone;
 use serde_json::json;
@@ -30,6 +31,9 @@ pub struct Args {
     /// The header of the file's column of ids, if it is not buyer_id.
     #[arg(long, value_name = "HEADER", conflicts_with = "buyers")]
     column: Option<String>,
+    /// The file's encoding, such as windows-1252, unless it is UTF-8 or has a byte order mark.
+    #[arg(long, value_name = "NAME", requires = "file", value_parser = catalog::text::parse_encoding)]
+    encoding: Option<&'static Encoding>,
     /// When the admissions end: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `in 2h`. By
     /// default, they last for the queue's admission time. If the queue is not open yet, that time starts when
     /// it opens.
@@ -48,7 +52,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let expires_at =
         args.expires_at.map(|text| parse_time_flag("--expires-at", &text, timezone.as_ref())).transpose()?;
     let buyer_ids = match &args.file {
-        Some(path) => read_ids(path, args.column.as_deref())?,
+        Some(path) => read_ids(path, args.column.as_deref(), args.encoding)?,
         None => buyers::without_duplicates(args.buyers),
     };
     if let Some(warning) = buyers::decimal_ids_warning(&buyer_ids) {
@@ -88,8 +92,12 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     Ok(())
 }
 
-fn read_ids(path: &Path, column: Option<&str>) -> Result<Vec<String>, Error> {
+fn read_ids(
+    path: &Path,
+    column: Option<&str>,
+    encoding: Option<&'static Encoding>,
+) -> Result<Vec<String>, Error> {
     let invalid = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
-    let bytes = input_file::read_list(path).map_err(|error| invalid(error.to_string()))?;
-    buyers::parse_file(&bytes, &buyers::BUYER_IDS, column).map_err(|error| invalid(error.to_string()))
+    let text = input_file::read_list(path, encoding).map_err(|error| invalid(error.to_string()))?;
+    buyers::parse_file(&text, &buyers::BUYER_IDS, column).map_err(|error| invalid(error.to_string()))
 }

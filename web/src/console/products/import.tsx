@@ -39,6 +39,24 @@ const SOLD_UNITS_QUESTION =
 
 const COUNT_QUESTION = `The file's stock differs from that of existing products. If it is a count, turn on “${OPTION_LABELS.only_stock}”. If it is a catalog, choose what happens to their stock.`;
 
+const ENCODINGS = {
+    "": "Unicode (UTF-8)",
+    "windows-1252": "Western European (Windows-1252)",
+    macintosh: "Western European (Mac)",
+    "windows-1250": "Central European (Windows-1250)",
+    "windows-1251": "Cyrillic (Windows-1251)",
+    "windows-1253": "Greek (Windows-1253)",
+    "windows-1254": "Turkish (Windows-1254)",
+    "windows-1255": "Hebrew (Windows-1255)",
+    "windows-1256": "Arabic (Windows-1256)",
+    "windows-1257": "Baltic (Windows-1257)",
+    shift_jis: "Japanese (Shift JIS)",
+    gbk: "Simplified Chinese (GBK)",
+    big5: "Traditional Chinese (Big5)",
+    "euc-kr": "Korean (EUC-KR)",
+    "utf-16le": "Unicode (UTF-16)",
+};
+
 const DECIMAL_SEPARATORS = { "": "Detect", point: "Point: 1,299.00", comma: "Comma: 1.299,00" };
 
 const DEFAULTS = {
@@ -121,6 +139,7 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
     const { inputs, values } = form;
     const isCount = values.only_stock;
     const stockMeaning = isCount ? values.count_is : values.stock_is;
+    const [asksEncoding, setAsksEncoding] = useState(false);
     const [columns, setColumns] = useState<ImportColumn[]>([]);
     const [mapping, setMapping] = useState<Mapping>(new Map());
 
@@ -154,6 +173,7 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
             .catch((error: unknown) => {
                 const problem = error instanceof FlashsaleError ? error.problem : undefined;
                 if (problem?.reason === "count_or_catalog") form.reject({ stock_is: COUNT_QUESTION });
+                if (problem?.reason === "wrong_encoding") setAsksEncoding(true);
                 if (problem?.columns) setColumns(problem.columns);
                 throw error;
             });
@@ -192,12 +212,22 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
                         }}
                         onChange={(event) => {
                             file.onChange(event.currentTarget.files?.[0] ?? null);
+                            inputs.encoding.onChange("");
+                            setAsksEncoding(false);
                             setColumns([]);
                             setMapping(new Map());
                         }}
                     />
                 )}
             </Field>
+            {asksEncoding && (
+                <SelectField
+                    label={OPTION_LABELS.encoding}
+                    hint="Check the accents in the preview, because a wrong choice garbles them."
+                    options={ENCODINGS}
+                    {...inputs.encoding}
+                />
+            )}
             {canEdit && (
                 <Checkbox
                     label={OPTION_LABELS.only_stock}
@@ -268,12 +298,6 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
                         label={OPTION_LABELS.decimal_separator}
                         options={DECIMAL_SEPARATORS}
                         {...inputs.decimal_separator}
-                    />
-                    <TextField
-                        label={OPTION_LABELS.encoding}
-                        placeholder="Detect"
-                        hint="Such as windows-1250."
-                        {...inputs.encoding}
                     />
                     <TextField
                         label={OPTION_LABELS.sheet}

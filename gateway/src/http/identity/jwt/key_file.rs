@@ -47,20 +47,10 @@ impl KeyFile {
         has_changed.then(|| self.parse(text))
     }
 
-    /// Converts a JWKS or PEM file to UTF-8 and removes all byte order marks. A file made by concatenating
-    /// PEM files can have a mark before each key, and the parser would skip a key that follows a mark.
-    pub fn normalize_encoding(bytes: &[u8]) -> Vec<u8> {
-        let utf16 = |decode_unit: fn([u8; 2]) -> u16| {
-            String::from_utf16_lossy(
-                &bytes.as_chunks().0.iter().copied().map(decode_unit).collect::<Vec<_>>(),
-            )
-        };
-        let text = match bytes {
-            [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
-            [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-            _ => String::from_utf8_lossy(bytes).into_owned(),
-        };
-        text.replace('\u{feff}', "").into_bytes()
+    /// Decodes a JWKS or PEM file, and removes all byte order marks. A file made by concatenating PEM files can have a
+    /// mark before each key, and the parser would skip a key that follows a mark.
+    pub fn decode(bytes: &[u8]) -> io::Result<Vec<u8>> {
+        Ok(catalog::text::decode(bytes, None)?.0.replace('\u{feff}', "").into_bytes())
     }
 
     fn parse(&self, text: io::Result<Vec<u8>>) -> Result<KeySet, KeyFileError> {
@@ -77,7 +67,7 @@ fn read_key_file(path: &Path) -> io::Result<Vec<u8>> {
         let message = format!("the file exceeds the limit of {} MiB", FILE_BYTES_MAX >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
-    Ok(KeyFile::normalize_encoding(&text))
+    KeyFile::decode(&text)
 }
 
 fn fingerprint_of(text: &io::Result<Vec<u8>>) -> u64 {

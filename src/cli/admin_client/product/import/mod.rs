@@ -68,7 +68,7 @@ pub struct Args {
     /// `point` or `comma`; needed only for ambiguous numbers such as 1.299.
     #[arg(long, value_name = "MARK", value_parser = parse_decimal_separator)]
     decimal_separator: Option<char>,
-    /// The text encoding, such as windows-1250, if the detected one is wrong.
+    /// The file's encoding, such as windows-1252, unless it is UTF-8 or has a byte order mark.
     #[arg(long, value_name = "NAME")]
     encoding: Option<String>,
     /// The worksheet to read, if several have products.
