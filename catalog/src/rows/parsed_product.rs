@@ -64,7 +64,7 @@ impl ParsedProduct {
         let mut read_time = |field| {
             let Some(time) = record.time(field)? else { return Ok(None) };
             let text = record.text(field).unwrap_or_default();
-            let zone = record.zone(field);
+            let zone = record.zone(field).ok().flatten();
             warnings.extend(time::zone_warning(text, zone.as_ref()).map(Message::from));
             if field == "closes_at" && record.is_date_only(field) {
                 warnings.push(time::LAST_DAY_WARNING.into());

@@ -121,7 +121,10 @@ impl Discount {
         if is_unset || record.parse("on_sale", parse_bool)? == Some(false) {
             return Ok(None);
         }
-        let times = |field| record.parse(field, |text| date_readings(text, record.zone(field).as_ref()));
+        let times = |field| {
+            let zone = record.zone(field).map_err(|error| (field, error.into()))?;
+            record.parse(field, |text| date_readings(text, zone.as_ref()))
+        };
         // An end date without a time includes that day.
         let is_date =
             record.is_date_only("sale_ends") || record.text("sale_ends").and_then(short_date).is_some();

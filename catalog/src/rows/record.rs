@@ -8,7 +8,7 @@ use crate::columns::column_map::ColumnMap;
 use crate::options::ParseOptions;
 use crate::report::FieldError;
 use crate::values::cell::{CellKind, Row, check_cell};
-use crate::values::header::split_suffix;
+use crate::values::header::{is_among, normalize_header, split_suffix};
 use crate::values::message::Message;
 use crate::values::number::DecimalSeparator;
 use crate::values::time;
@@ -106,12 +106,22 @@ impl<'a> ProductRecord<'a> {
 
     /// Parses a time. A header such as `opens_at (UTC)` overrides the option.
     pub(crate) fn time(&self, field: &'static str) -> Result<Option<Timestamp>, FieldError> {
-        self.parse(field, |text| time::parse(text, self.zone(field).as_ref()))
+        self.parse(field, |text| match time::parse(text, None) {
+            Err(time::Error::NoZone(_)) => time::parse(text, self.zone(field)?.as_ref()),
+            result => result,
+        })
     }
 
-    pub(crate) fn zone(&self, field: &str) -> Option<TimeZone> {
-        let name = Some(self.header_unit(field)).filter(|name| !name.is_empty());
-        name.and_then(|name| time::parse_zone(name).ok()).or_else(|| self.options.timezone.clone())
+    /// Fails if the header names an unknown zone, because its times would be read in another.
+    pub(crate) fn zone(&self, field: &str) -> Result<Option<TimeZone>, time::Error> {
+        let unit = self.header_unit(field);
+        let is_format = unit.chars().all(|c| !c.is_alphanumeric() || "ymdhsYMDHS".contains(c));
+        match time::parse_zone(unit) {
+            Err(_) if is_format || is_among(&normalize_header(unit), "optional required local localtime") => {
+                Ok(self.options.timezone.clone())
+            }
+            zone => zone.map(Some),
+        }
     }
 
     pub(crate) fn is_date_only(&self, field: &str) -> bool {

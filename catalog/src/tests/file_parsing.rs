@@ -161,6 +161,22 @@ fn a_header_can_name_its_time_zone() {
     assert_eq!(planned_values(&plan, "/product/opens_at"), json!(["2031-01-01T10:00:00.000Z"]));
 }
 
+#[test]
+fn a_header_with_an_unknown_zone_is_not_read_in_another() {
+    let opens_at = |unit: &str| {
+        let plan = plan_import(format!("sku,name,price,stock,Opens at ({unit})\na,A,1,1,2031-01-01 10:00"));
+        planned_values(&plan, "/product/opens_at")
+    };
+    assert_eq!(opens_at("US/Eastern"), json!(["2031-01-01T15:00:00.000Z"]));
+    assert_eq!(opens_at("Asia/Calcutta"), json!(["2031-01-01T04:30:00.000Z"]));
+    // British Columbia has stayed on its summer time since 2026.
+    assert_eq!(opens_at("America/Vancouver"), json!(["2031-01-01T17:00:00.000Z"]));
+    assert_eq!(opens_at("YYYY-MM-DD hh:mm"), json!(["2031-01-01T09:00:00.000Z"]));
+    for unit in ["Europe/Berln", "PST", "Pacific Time"] {
+        assert_eq!(opens_at(unit), json!([]), "{unit}");
+    }
+}
+
 fn plan_with_price(price: &str, currency: &str) -> Value {
     plan_import(format!("sku;name;Price;stock;currency\na;A;{price};1;{currency}"))
 }
