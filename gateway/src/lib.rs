@@ -42,7 +42,7 @@ pub use http::cors::{CorsPolicy, InvalidOrigin};
 pub use http::identity::{
     ApiTokens, BuyerAuth, EmailSignInConfig, Role, SignInTokens, TokenError, credential_hash, jwt,
 };
-pub use http::limits::{ForwardedHeader, LimiterConfig, ParseRateError, Rate, TrustedProxies, parse_cidr};
+pub use http::limits::{ForwardedHeader, LimiterConfig, ParseRateError, Rate, TrustedProxies};
 pub use http::path_id::GATES_PER_CHECK_MAX;
 pub use http::problem::{ErrorCode, ErrorExplanation, UnknownErrorCode};
 pub use http::request_id::RequestId;

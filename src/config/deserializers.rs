@@ -99,7 +99,7 @@ pub(super) fn networks<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<IpNet>
 
 /// Parses a network in CIDR notation or a single address.
 pub(super) fn parse_network(text: &str) -> Option<IpNet> {
-    gateway::parse_cidr(text).or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+    text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
 }
 
 pub(super) fn is_host_name(text: &str) -> bool {

@@ -50,11 +50,9 @@ pub(super) fn read_outbound(settings: &RawSettings) -> Result<OutboundConfig, Er
         }
     };
 
-    // reqwest would take another spelling of a network for a domain.
-    let entries =
-        no_proxy.into_iter().map(|entry| gateway::parse_cidr(&entry).map_or(entry, |it| it.to_string()));
-    let direct_hosts =
-        NoProxy::from_string(&Vec::from_iter(iter::once(LOOPBACK_HOSTS.to_owned()).chain(entries)).join(","));
+    let direct_hosts = NoProxy::from_string(
+        &Vec::from_iter(iter::once(LOOPBACK_HOSTS.to_owned()).chain(no_proxy)).join(","),
+    );
     Ok(OutboundConfig { proxy: proxy.map(|proxy| proxy.no_proxy(direct_hosts)) })
 }
 

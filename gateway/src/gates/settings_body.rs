@@ -13,7 +13,6 @@ use url::{Host, Url};
 
 use super::local::hash_secret;
 use super::paths::Pattern;
-use crate::http::limits::parse_cidr;
 use crate::http::problem::Problem;
 use crate::http::time;
 
@@ -135,7 +134,7 @@ fn parse_list(
 
 pub(super) fn parse_network(text: &str) -> Option<IpNet> {
     let address = text.trim_matches(['[', ']']).parse::<IpAddr>().ok();
-    address.map(|it| it.to_canonical().into()).or_else(|| parse_cidr(text))
+    address.map(|it| it.to_canonical().into()).or_else(|| text.parse().ok())
 }
 
 fn network_text(text: &str, prefix_len_max: u8) -> Option<UrlPart> {

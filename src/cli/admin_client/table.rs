@@ -2,40 +2,36 @@
 
 use std::fmt::Display;
 
+use comfy_table::{CellAlignment, presets};
+
 use crate::output::escape_for_terminal;
 
-/// A table whose first row holds the headings.
 pub(super) struct Table<const COLUMNS: usize> {
-    rows: Vec<[String; COLUMNS]>,
+    table: comfy_table::Table,
+    is_numeric: [bool; COLUMNS],
 }
 
 impl<const COLUMNS: usize> Table<COLUMNS> {
     pub(super) fn new(headings: [&str; COLUMNS]) -> Table<COLUMNS> {
-        Table { rows: vec![headings.map(str::to_owned)] }
+        let mut table = comfy_table::Table::new();
+        table.load_style(presets::NOTHING).set_header(headings);
+        Table { table, is_numeric: [true; COLUMNS] }
     }
 
-    /// Appends a row. Cells are escaped here so that column widths match what is printed.
     pub(super) fn push_row(&mut self, cells: [&dyn Display; COLUMNS]) {
-        self.rows.push(cells.map(|cell| escape_for_terminal(&cell.to_string())));
+        let cells = cells.map(|cell| escape_for_terminal(&cell.to_string()));
+        for (is_numeric, cell) in self.is_numeric.iter_mut().zip(&cells) {
+            *is_numeric &= cell.parse::<i64>().is_ok();
+        }
+        self.table.add_row(cells);
     }
 
-    /// Renders the table, fitting each column to its widest cell and right-aligning numeric columns.
-    pub(super) fn render(&self) -> String {
-        let column_width =
-            |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-        let widths: [usize; COLUMNS] = std::array::from_fn(column_width);
-        let is_numeric: [bool; COLUMNS] = std::array::from_fn(|column| {
-            self.rows.len() > 1 && self.rows[1..].iter().all(|row| row[column].parse::<i64>().is_ok())
-        });
-        let lines = self.rows.iter().map(|row| {
-            let cells = (0..COLUMNS).map(|column| {
-                let cell = &row[column];
-                let width = widths[column];
-                if is_numeric[column] { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
-            });
-            cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
-        });
-        lines.collect::<Vec<_>>().join("\n")
+    pub(super) fn render(mut self) -> String {
+        for (column, is_numeric) in self.table.column_iter_mut().zip(self.is_numeric) {
+            column.set_padding((0, 2));
+            column.set_cell_alignment(if is_numeric { CellAlignment::Right } else { CellAlignment::Left });
+        }
+        self.table.trim_fmt()
     }
 }
 
@@ -65,6 +61,13 @@ mod tests {
         table.push_row([&"a", &7]);
         table.push_row([&"longer", &1234]);
         assert_eq!(table.render(), "id      sold\na          7\nlonger  1234");
+    }
+
+    #[test]
+    fn wide_characters_are_aligned() {
+        let mut table = Table::new(["name", "n"]);
+        table.push_row([&"山田太郎", &7]);
+        assert_eq!(table.render(), "name      n\n山田太郎  7");
     }
 
     #[test]

@@ -20,7 +20,6 @@
 
 mod backoff;
 mod batch_capacity;
-mod cidr;
 mod client_concurrency;
 mod declines;
 mod forwarded_header;
@@ -40,7 +39,6 @@ mod wrong_codes;
 
 pub(crate) use backoff::AdaptiveBackoff;
 pub(crate) use batch_capacity::{BatchCapacity, SMALL_BODY_BYTES_MAX};
-pub use cidr::parse_cidr;
 pub(crate) use client_concurrency::ClientPermit;
 pub use declines::Payer;
 pub(crate) use declines::{DeclineLimit, PaymentOutcome};

@@ -72,7 +72,12 @@ impl VerificationKey {
 
     /// Like [`VerificationKey::from_spki`], for the DER content of a PEM certificate.
     pub(super) fn from_certificate(der: &[u8], position: usize) -> Result<VerificationKey, KeyError> {
-        VerificationKey::from_spki(spki::find_in_certificate(der).unwrap_or_default(), position)
+        // Identity providers use self-signed certificates only as containers for keys, so nothing else is checked.
+        let certificate = x509_parser::parse_x509_certificate(der);
+        VerificationKey::from_spki(
+            certificate.map_or(&[][..], |(_, it)| it.tbs_certificate.subject_pki.raw),
+            position,
+        )
     }
 
     /// Parses a key from a JWKS. `position` is its 1-based index in the set, for error messages. Returns
