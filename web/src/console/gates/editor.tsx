@@ -142,7 +142,7 @@ type Props = { gate?: Gate; onChange: () => void; onClose: () => void };
 
 export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
     const [base] = useState(gate);
-    const form = useForm(toValues(base, defaults));
+    const form = useForm(toValues(base));
     const [refused, setRefused] = useState<GateDescription>();
 
     async function save(name: string, body: GateDescription, idempotencyKey: string): Promise<void> {
@@ -181,7 +181,7 @@ export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
         });
 
         // A cluster that is being upgraded refuses every option.
-        const before: Record<string, unknown> = toValues(base, defaults);
+        const before: Record<string, unknown> = toValues(base);
         const now: Record<string, unknown> = form.values;
         const options = Object.entries(form.parse(OPTION_PARSERS)).filter(
             ([key]) => now[key] !== before[key],
