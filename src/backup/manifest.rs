@@ -206,7 +206,7 @@ impl Manifest {
             shards.iter().flat_map(ManifestShard::journal_and_archive_files).next().is_some();
         let format =
             if has_journal_or_archive_files { JOURNAL_AND_ARCHIVE_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
-        let taken_at = humantime::format_rfc3339_millis(crate::wall_time()).to_string();
+        let taken_at = api_model::system_time_text(crate::wall_time());
         let version = env!("CARGO_PKG_VERSION").to_owned();
         Manifest { format, cluster, taken_at, version, nodes, shards, origin: None, log_time: None }
     }

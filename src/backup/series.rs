@@ -40,7 +40,7 @@ impl BackupId {
             format!("{}-{}-{}:{}:{}", &time[..4], &time[4..6], &time[6..11], &time[11..13], &time[13..]);
         Some(BackupId {
             number: number.parse().ok()?,
-            started_at: humantime::parse_rfc3339(&time).ok()?,
+            started_at: api_model::parse_system_time(&time)?,
             text: text.to_owned(),
         })
     }
@@ -264,7 +264,7 @@ impl<'a> Series<'a> {
         writer.check_room(0)?;
 
         let log_time = Some(writer.log_time()?);
-        let time = humantime::format_rfc3339_millis(crate::wall_time()).to_string().replace(['-', ':'], "");
+        let time = api_model::system_time_text(crate::wall_time()).replace(['-', ':'], "");
         let id = format!("{:08}-{time}", newest_id.map_or(1, |id| id.number.saturating_add(1)));
         let upload = Upload { series: self, writer, id: &id, previous, parts };
         let shards = download::run(

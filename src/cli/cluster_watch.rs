@@ -232,7 +232,7 @@ fn describe_new_leader(status: &ClusterStatus, shard: &ShardStatus, node: u64) -
     let record =
         status.leader_changes.iter().find(|change| change.shard == shard.id && change.term == shard.term);
     let cause = record.filter(|record| record.cause != LeaderChangeCause::Unknown).map(describe_cause);
-    let elected_at = record.and_then(|record| humantime::parse_rfc3339(&record.at).ok());
+    let elected_at = record.and_then(|record| api_model::parse_system_time(&record.at));
     NewLeader { shard: shard.id, node, predecessor: record.map(|record| record.from), elected_at, cause }
 }
 

@@ -168,7 +168,7 @@ fn print_ready(args: &Args, running_simulator: &simulator::RunningSimulator) {
     }
     if args.virtual_clock.is_some() {
         let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(running_simulator.now_ms()).unwrap_or(0));
-        let now = humantime::format_rfc3339_millis(now);
+        let now = api_model::system_time_text(now);
         output::print_line(format_args!(
             "the clock is frozen at {now}; advance it with /_simulator/clock/advance"
         ));

@@ -32,7 +32,7 @@ pub(super) fn duration<'de, D: Deserializer<'de>, const MIN_MS: u64, const MAX_M
 ) -> Result<Duration, D::Error> {
     let range = Duration::from_millis(MIN_MS)..=Duration::from_millis(MAX_MS);
     deserialize_and_convert(input, |text: String| {
-        humantime::parse_duration(&text).ok().filter(|time| range.contains(time))
+        api_model::parse_duration(&text).filter(|time| range.contains(time))
     })
 }
 

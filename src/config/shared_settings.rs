@@ -58,7 +58,7 @@ fn comparable_value(settings: &RawSettings, setting: &SettingSpec, key: &str) ->
             Json::Array(items).to_string()
         }
         (SettingType::Text, Json::String(text)) => {
-            humantime::parse_duration(&text).map_or(text, |duration| format!("{} ns", duration.as_nanos()))
+            api_model::parse_duration(&text).map_or(text, |duration| format!("{} ns", duration.as_nanos()))
         }
         (_, value) => value.to_string(),
     };

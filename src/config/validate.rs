@@ -41,7 +41,7 @@ fn check_timeouts(config: &Config, settings: &RawSettings) -> Result<(), Error> 
     ];
     for (key, got, min, reason) in lower_bounds {
         if got <= min {
-            let [got, min] = [got, min].map(humantime::format_duration);
+            let [got, min] = [got, min].map(api_model::format_duration);
             let message = format!("`{key}` = {got} is too short; it must be more than {min} ({reason})");
             return Err(settings.error_at(key, message));
         }

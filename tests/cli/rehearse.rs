@@ -107,8 +107,7 @@ async fn rehearsal_passes_however_the_product_refuses_its_buyers() {
     let limits_toml = "challenge_always = [\"challenge\"]\n";
     let settings = ClusterSettings { storage_node_count: 1, limits_toml, ..ClusterSettings::light_load() };
     let cluster = &Cluster::start(settings).await;
-    let tomorrow =
-        humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(86_400)).to_string();
+    let tomorrow = api_model::whole_seconds_text(SystemTime::now() + Duration::from_secs(86_400));
 
     let cases = [
         ("code", json!({ "requires_code": true }), "", "not_found"),

@@ -80,11 +80,11 @@ impl Release {
     }
 
     pub(crate) fn read_time(self, name: &str) -> SystemTime {
-        humantime::parse_rfc3339(self.read(name).trim()).expect("a time")
+        api_model::parse_system_time(self.read(name).trim()).expect("a time")
     }
 
     pub(crate) fn write_time(self, name: &str, time: SystemTime) {
-        self.write(name, format!("{}\n", humantime::format_rfc3339_millis(time)));
+        self.write(name, format!("{}\n", api_model::system_time_text(time)));
     }
 
     /// Stores the directory `root/name` as a fixture. Git omits empty directories, so this also lists

@@ -140,8 +140,8 @@ fn parse_local(text: &str) -> Result<DateTime, Error> {
 /// Parses a number of seconds (`600`) or a duration with units (`10m`, `1h 30m`).
 pub fn parse_seconds(text: &str) -> Result<u64, Error> {
     let text = text.trim();
-    text.parse().or_else(|_| match humantime::parse_duration(text) {
-        Ok(duration) if duration.subsec_nanos() == 0 => Ok(duration.as_secs()),
+    text.parse().or_else(|_| match api_model::parse_duration(text) {
+        Some(duration) if duration.subsec_nanos() == 0 => Ok(duration.as_secs()),
         _ => Err(Error::InvalidDuration(text.to_owned())),
     })
 }

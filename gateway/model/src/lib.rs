@@ -31,10 +31,10 @@ mod sale_state;
 pub mod schemas;
 mod sink;
 mod storefront;
+mod times;
 mod words;
 
 use std::collections::BTreeMap;
-use std::time::{Duration, UNIX_EPOCH};
 
 pub use access::*;
 pub use access_codes::*;
@@ -44,7 +44,7 @@ pub use client_address::*;
 pub use cluster::*;
 pub use cluster_change::*;
 pub use cluster_problem::*;
-use engine::{Metadata, UnixMillis};
+use engine::Metadata;
 pub use entry::*;
 pub use gate::*;
 pub use group::*;
@@ -60,6 +60,7 @@ pub use sale_state::*;
 use serde::{Deserialize, Serialize};
 pub use sink::*;
 pub use storefront::*;
+pub use times::*;
 pub use words::*;
 
 /// A page of a list.
@@ -87,18 +88,6 @@ impl<T> ListPageJson<T> {
         let last = items.last().filter(|_| has_more);
         ListPageJson { data: items.iter().map(to_json).collect(), has_more, next_cursor: last.map(cursor_of) }
     }
-}
-
-/// The latest time that RFC 3339 can represent: the end of the year 9999.
-pub const RFC3339_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
-
-/// Formats a time with millisecond precision.
-pub fn format_rfc3339(time: UnixMillis) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(RFC3339_MAX).0))
-}
-
-pub fn time_text(time: UnixMillis) -> String {
-    format_rfc3339(time).to_string()
 }
 
 fn metadata_map(metadata: &Metadata) -> BTreeMap<String, String> {

@@ -36,7 +36,7 @@ pub(crate) fn one_slot_queue_settings() -> Value {
 pub(crate) fn timestamp_after_secs(gateway: &GatewayFixture, seconds: u64) -> String {
     let UnixMillis(now_ms) = gateway.backend.now();
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_millis(now_ms + seconds * 1_000);
-    humantime::format_rfc3339_millis(time).to_string()
+    api_model::system_time_text(time)
 }
 
 #[tokio::test]

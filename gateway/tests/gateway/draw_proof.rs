@@ -21,7 +21,7 @@ pub(crate) const PROOF_PATH: &str = "/v1/groups/phone/draw/proof";
 /// Opens a draw for `phone` that closes in a minute, enters `buyers`, and returns the draw's beacon round.
 pub(crate) async fn open_draw(fixture: &GatewayFixture, buyers: &[&str]) -> u64 {
     let closes_at = UNIX_EPOCH + Duration::from_millis(fixture.backend.now().0 + 60_000);
-    let closes_at = humantime::format_rfc3339_millis(closes_at).to_string();
+    let closes_at = api_model::system_time_text(closes_at);
     let settings =
         json!({ "mode": "draw", "closes_at": closes_at, "offer_seconds": 90, "message": "Good luck" });
     let group_status = fixture

@@ -41,7 +41,7 @@ async fn sale_opens_and_closes_by_the_backend_clock() {
     let timestamp_after_secs = |seconds: u64| {
         let time = std::time::UNIX_EPOCH
             + std::time::Duration::from_millis(gateway.backend.now().0 + seconds * 1_000);
-        humantime::format_rfc3339_millis(time).to_string()
+        api_model::system_time_text(time)
     };
     let (opens_at, closes_at) = (timestamp_after_secs(3_600), timestamp_after_secs(7_200));
     gateway.create_product("phone", json!({ "opens_at": opens_at, "closes_at": closes_at })).await;

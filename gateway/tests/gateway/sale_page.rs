@@ -290,7 +290,7 @@ async fn pace_follows_the_state_of_the_sale_and_the_crowd() {
         let stock = fixture.get(&format!("/v1/shop/{group}/stock")).await.assert_status(200);
         stock["poll_after_seconds"].as_u64().expect("a number")
     };
-    let soon = humantime::format_rfc3339_seconds(std::time::SystemTime::now() + Duration::from_secs(120));
+    let soon = api_model::whole_seconds_text(std::time::SystemTime::now() + Duration::from_secs(120));
     for (id, fields) in [
         ("open.gone", json!({ "stock": 0 })),
         ("open.left", json!({})),

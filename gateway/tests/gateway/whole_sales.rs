@@ -37,7 +37,7 @@ async fn schedule(fixture: &GatewayFixture, group: &str, times: Value) -> TestRe
 
 fn time_in(fixture: &GatewayFixture, seconds: u64) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(fixture.backend.now().0 + seconds * 1_000);
-    humantime::format_rfc3339_millis(time).to_string()
+    api_model::system_time_text(time)
 }
 
 #[tokio::test]
@@ -241,7 +241,8 @@ async fn schedule_moves_a_draw_and_keeps_its_delay() {
 
     let draw = read(&fixture, "/v1/groups/cap/access").await["draw"].take();
     assert_eq!(json!({ "opens_at": draw["opens_at"], "draw_closes_at": draw["closes_at"] }), times);
-    let time_of = |field: &str| humantime::parse_rfc3339(draw[field].as_str().expect(field)).expect("a time");
+    let time_of =
+        |field: &str| api_model::parse_system_time(draw[field].as_str().expect(field)).expect("a time");
     let delay = time_of("round_due_at").duration_since(time_of("closes_at")).expect("a later time");
     assert!((3_600..3_610).contains(&delay.as_secs()), "{delay:?}");
 

@@ -42,8 +42,9 @@ pub struct Args {
     connection: ConnectionArgs,
 }
 
-pub(super) fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
-    text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text))
+pub(super) fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let duration = text.parse().ok().map(Duration::from_secs).or_else(|| api_model::parse_duration(text));
+    duration.ok_or("write it like 600, 10m or 1h 30m")
 }
 
 /// Repeats the replacement request until the replacement is complete, and prints progress to stderr.

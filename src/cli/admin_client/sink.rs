@@ -77,8 +77,8 @@ fn parse_replay_position(text: &str, zone: Option<&TimeZone>, now: Timestamp) ->
     }
     super::time_flags::warn_if_surprising("--from", text, zone);
     let age = text.strip_suffix("ago").unwrap_or(text).trim_end_matches([' ', '-']);
-    // `humantime` accepts a bare 0. Reject it, because a user could mean either the oldest event or now.
-    let time = match humantime::parse_duration(age).ok().filter(|_| age != "0") {
+    // Reject a bare 0, because a user could mean either the oldest event or now.
+    let time = match api_model::parse_duration(age).filter(|_| age != "0") {
         Some(age) => now.checked_sub(age).and_then(|time| Timestamp::from_second(time.as_second())).unwrap_or(Timestamp::UNIX_EPOCH),
         None => catalog::time::parse(text, zone).map_err(|error| match error {
             catalog::time::Error::Invalid(_) => format!(
@@ -112,7 +112,7 @@ fn format_status(SinkList { sinks }: SinkList) -> String {
             kind,
             &state,
             lag_events,
-            &humantime::format_duration(lag),
+            &api_model::format_duration(lag),
             missed_events,
         ]);
     }

@@ -261,7 +261,7 @@ fn origin(manifest: &Manifest, log_time_max: Option<UnixMillis>) -> RestoreOrigi
     let checksum = restore::crc32c(&Vec::from_iter(numbers.flat_map(u64::to_le_bytes)));
 
     let reset = log_time_max.map(|time| {
-        let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.0));
+        let time = api_model::time_text(time);
         format!(" with log time set back to {time}")
     });
     let description = format!(

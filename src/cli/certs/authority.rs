@@ -85,7 +85,7 @@ impl CertificateAuthority {
     ) -> Result<CertificateAuthority, Error> {
         let ca_error = |source| Error::CaSigning { path: paths.key.clone(), source };
         let mut params = CertificateParams::default();
-        let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + telemetry::wall_clock::now()).to_string();
+        let now = api_model::whole_seconds_text(UNIX_EPOCH + telemetry::wall_clock::now());
         params.distinguished_name =
             common_name(&format!("CA of the flashsale cluster {cluster_name}, {now}"));
         (params.not_before, params.not_after) = validity_period(CA_LIFETIME);

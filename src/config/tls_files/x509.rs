@@ -74,7 +74,7 @@ impl CertificateInfo {
 
     /// Returns the expiry date as `YYYY-MM-DD`.
     pub fn expiry_date(&self) -> String {
-        let timestamp = humantime::format_rfc3339_seconds(UNIX_EPOCH + self.not_after).to_string();
+        let timestamp = api_model::whole_seconds_text(UNIX_EPOCH + self.not_after);
         timestamp.split('T').next().unwrap_or_default().to_owned()
     }
 

@@ -20,9 +20,8 @@ pub(super) struct WatchPace(Duration);
 impl WatchPace {
     /// Parses a duration with a unit, or a number of seconds.
     pub(super) fn parse(text: &str) -> Result<WatchPace, &'static str> {
-        let duration = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text));
-        let duration =
-            duration.ok().filter(|duration| (SALE_DURATION_MIN..=SALE_DURATION_MAX).contains(duration));
+        let duration = text.parse().ok().map(Duration::from_secs).or_else(|| api_model::parse_duration(text));
+        let duration = duration.filter(|duration| (SALE_DURATION_MIN..=SALE_DURATION_MAX).contains(duration));
         duration.map(WatchPace).ok_or("expected a duration from 2s to 30m, like 90s or 2m")
     }
 

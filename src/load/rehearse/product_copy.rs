@@ -50,7 +50,7 @@ impl ProductCopy {
             max_per_buyer_in_group: original.max_per_buyer_in_group.map(Some),
             lanes: Some(original.lanes),
             hold_seconds: Some(original.hold_seconds),
-            closes_at: Some(Some(humantime::format_rfc3339_seconds(closes_at).to_string())),
+            closes_at: Some(Some(api_model::whole_seconds_text(closes_at))),
             // Real buyers can see the copy. Unless the test pays, use the "external" mode, in which only the
             // merchant can confirm a payment, so that real buyers cannot pay for the copy.
             payment: Some(if will_pay { PaymentMode::Provider } else { PaymentMode::External }.into()),
@@ -76,7 +76,7 @@ impl ProductCopy {
             |product: &str| format!("/v1/groups/{}/access", product.split('.').next().unwrap_or(product));
         let access: AccessModeJson = api.call(ApiRequest::get(access_path(original))).await?.json()?;
         let body = &self.create_request_body;
-        let opens_at = humantime::format_rfc3339_millis(opens_at).to_string();
+        let opens_at = api_model::system_time_text(opens_at);
 
         let Some(queue) = access.queue else {
             let change = ProductBody { opens_at: Some(Some(opens_at)), ..ProductBody::default() };

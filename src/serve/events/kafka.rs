@@ -167,7 +167,7 @@ impl KafkaDestination {
             | EventPayload::Loss(_) => return None,
         };
 
-        let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(event.occurred_at.0));
+        let time = api_model::time_text(event.occurred_at);
         let headers = vec![
             ("ce_specversion", "1.0".to_owned()),
             ("ce_id", id),

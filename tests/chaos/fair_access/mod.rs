@@ -173,5 +173,5 @@ fn expect_str(value: &Value) -> &str {
 }
 
 fn rfc3339(time: SystemTime) -> String {
-    humantime::format_rfc3339_millis(time).to_string()
+    api_model::system_time_text(time)
 }

@@ -52,7 +52,7 @@ impl Order {
 
 /// Parses an RFC 3339 field of a JSON object.
 pub fn timestamp_field(object: &Value, field: &str) -> Option<SystemTime> {
-    humantime::parse_rfc3339(object[field].as_str()?).ok()
+    api_model::parse_system_time(object[field].as_str()?)
 }
 
 /// Lists all orders of a product on `node`. Returns `None` if a request fails.

@@ -55,7 +55,7 @@ pub(super) async fn carts(case: &Case<'_>) {
 
 pub(super) async fn draw_postponement(case: &Case<'_>) {
     let draw = |hours| {
-        let closes_at = humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_hours(hours));
+        let closes_at = api_model::whole_seconds_text(SystemTime::now() + Duration::from_hours(hours));
         json!({"mode": "draw", "closes_at": closes_at.to_string()})
     };
     case.ok("PUT groups/~/access", draw(1)).await;
@@ -127,7 +127,7 @@ pub(super) async fn presale_keeps_place(case: &Case<'_>) {
 
     // On a busy machine, the time can pass before the request arrives.
     wait_until("the buyer is admitted", TIMEOUT, async || {
-        let end = humantime::format_rfc3339_millis(SystemTime::now() + Duration::from_secs(1));
+        let end = api_model::system_time_text(SystemTime::now() + Duration::from_secs(1));
         let admission = json!({"buyer_ids": ["ann"], "expires_at": end.to_string()});
         case.call("POST groups/~/queue/admissions", admission).await.is_success()
     })

@@ -398,5 +398,5 @@ pub(super) fn sale_product(id: &str) -> Value {
 }
 
 fn in_an_hour() -> String {
-    humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(3600)).to_string()
+    api_model::whole_seconds_text(SystemTime::now() + Duration::from_secs(3600))
 }

@@ -49,7 +49,7 @@ impl SaleRecorder<'_> {
         let next_duration = Cell::new(duration);
         wait_until("every buyer has entered the draw", TIMEOUT, || async {
             let duration = next_duration.replace(next_duration.get() + duration);
-            let closes_at = humantime::format_rfc3339_millis(SystemTime::now() + duration).to_string();
+            let closes_at = api_model::system_time_text(SystemTime::now() + duration);
             let draw =
                 json!({"mode": "draw", "closes_at": closes_at, "draw_delay_seconds": 600, "force": true});
             let succeeds = async |request| send_as_admin(self.api, self.node, request).await.is_success();

@@ -14,7 +14,7 @@ const ERASED_BUYER: &str = "erika-mustermann";
 #[tokio::test]
 async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     let mut sale = BackdatedSale::start(ClusterSettings::light_load()).await;
-    let yesterday = humantime::format_rfc3339_seconds(SystemTime::now() - Duration::from_secs(24 * 3_600));
+    let yesterday = api_model::whole_seconds_text(SystemTime::now() - Duration::from_secs(24 * 3_600));
     sale.put_product("shoe.closed", json!({ "closes_at": yesterday.to_string() })).await;
     for product in ["shoe.archived", "hat", "running"] {
         sale.put_product(product, json!({})).await;

@@ -56,7 +56,7 @@ async fn reports_changes_made_directly_at_provider() {
     let clean = reconcile(&cluster, "").await;
     assert_eq!((clean.status, clean.stderr.as_str()), (0, ""), "{clean:?}");
     assert_eq!(clean.stdout, "no differences: 4 orders, 7 payments, 0 unrelated payments\n");
-    let later = humantime::format_rfc3339(SystemTime::now() + Duration::from_secs(3_600)).to_string();
+    let later = api_model::system_time_text(SystemTime::now() + Duration::from_secs(3_600));
     let since_later = reconcile(&cluster, &format!("--since {later} --json")).await;
     assert_eq!((since_later.status, &since_later.json()["ok"]), (0, &json!(true)), "{since_later:?}");
     assert_eq!(

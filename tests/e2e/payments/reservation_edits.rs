@@ -211,5 +211,5 @@ async fn bank_transfer_must_match_edited_total(shop: &TestShop) {
 }
 
 fn timestamp_after_seconds(seconds: u64) -> String {
-    humantime::format_rfc3339_millis(SystemTime::now() + Duration::from_secs(seconds)).to_string()
+    api_model::system_time_text(SystemTime::now() + Duration::from_secs(seconds))
 }

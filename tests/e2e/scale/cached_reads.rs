@@ -29,7 +29,7 @@ fn group_access_mode_request(group: &str, body: Value) -> ApiRequest {
 async fn start_draw(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("cap", 1)).await;
     wait_until("the draw is created before it closes", TIMEOUT, async || {
-        let closes_at = humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(2));
+        let closes_at = api_model::whole_seconds_text(SystemTime::now() + Duration::from_secs(2));
         let request =
             group_access_mode_request("cap", json!({ "mode": "draw", "closes_at": closes_at.to_string() }));
         cluster.api.call(1, &request).await.is_success()

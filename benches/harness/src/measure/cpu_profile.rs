@@ -15,7 +15,7 @@ const TOP_FUNCTION_COUNT: usize = 20;
 /// Stages of request handling. A function belongs to the first stage that lists a prefix of its Rust path.
 const PATH_PREFIXES_BY_STAGE: [(&str, &[&str]); 11] = [
     ("HTTP", &["hyper", "http", "axum", "matchit", "tower"]),
-    ("gateway", &["gateway", "flashsale", "serde", "telemetry", "sha2", "uuid", "humantime"]),
+    ("gateway", &["gateway", "flashsale", "serde", "telemetry", "sha2", "uuid", "api_model"]),
     ("route", &["node::route", "engine::types::idempotency"]),
     ("peers", &["raft::peer", "node::assembly::peer_request_handler"]),
     ("disk", &["raft::log", "raft::disk", "raft::snapshot", "engine::snapshot", "crc32c"]),

@@ -85,7 +85,7 @@ pub fn list<T: Ord + ToString>(noun: &str, ids: &[T]) -> String {
 
 /// Formats a number of milliseconds, rounded to seconds.
 pub fn format_gap(millis: u64) -> String {
-    humantime::format_duration(Duration::from_secs(millis.saturating_add(500) / 1_000)).to_string()
+    crate::format_duration(Duration::from_secs(millis.saturating_add(500) / 1_000))
 }
 
 pub fn format_micros(micros: u64) -> String {
@@ -94,5 +94,5 @@ pub fn format_micros(micros: u64) -> String {
 
 /// Returns how long before `now` the time `text` is, or zero if it is later.
 fn age_of(text: &str, now: SystemTime) -> Option<Duration> {
-    Some(now.duration_since(humantime::parse_rfc3339(text).ok()?).unwrap_or_default())
+    Some(now.duration_since(crate::parse_system_time(text)?).unwrap_or_default())
 }

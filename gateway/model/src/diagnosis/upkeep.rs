@@ -102,7 +102,7 @@ fn find_expiry(
 ) -> Option<(Vec<u64>, String)> {
     let expiries = cluster.nodes.iter().filter_map(|node| {
         let text = expiry(node).as_ref()?;
-        Some((humantime::parse_rfc3339(text).ok()?, text, node.id))
+        Some((crate::parse_system_time(text)?, text, node.id))
     });
     let due = Vec::from_iter(expiries.filter(|&(time, ..)| time < now + notice));
 

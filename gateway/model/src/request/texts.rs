@@ -19,6 +19,7 @@ use utoipa::openapi::schema::ObjectBuilder;
 use utoipa::openapi::{Object, RefOr, Schema};
 
 use super::rule::{Content, Description, Fault, Rule, derived_rule};
+use crate::parse_rfc3339;
 use crate::schemas::{self, MULTILINE_PATTERN, SINGLE_LINE_PATTERN, VISIBLE_ASCII_PATTERN, string};
 use crate::{ApiEnum, Word};
 
@@ -301,18 +302,6 @@ fn describe_metadata_value() -> Description {
 fn time_schema(example: &str) -> Object {
     let pattern = r"^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$";
     string().pattern(Some(pattern)).examples([example]).build()
-}
-
-/// Parses an RFC 3339 time with any offset.
-pub fn parse_rfc3339(text: &str) -> Option<UnixMillis> {
-    if let Ok(time) = text.parse::<jiff::Timestamp>() {
-        return u64::try_from(time.as_millisecond()).ok().map(UnixMillis);
-    }
-    // Fall back to `humantime`, because jiff's range ends on 9999-12-30 and clients use 9999-12-31 to mean
-    // "never".
-    let time = humantime::parse_rfc3339(text).ok()?;
-    let millis = time.duration_since(UNIX_EPOCH).ok()?.as_millis();
-    u64::try_from(millis).ok().map(UnixMillis)
 }
 
 /// Reads `#rrggbb` or `#rgb`, with or without `#`, or `rgb(r, g, b)`.

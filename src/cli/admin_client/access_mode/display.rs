@@ -121,5 +121,5 @@ fn render_lines(lines: impl IntoIterator<Item = LabeledLine>) -> String {
 }
 
 pub(super) fn format_seconds(seconds: u64) -> String {
-    humantime::format_duration(Duration::from_secs(seconds)).to_string()
+    api_model::format_duration(Duration::from_secs(seconds))
 }

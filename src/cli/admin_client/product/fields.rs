@@ -214,7 +214,7 @@ impl SaleScheduleArgs {
             Ok(time) => Ok(Some(time.to_string())),
             // Pass the text on unchanged if only jiff rejects it. The API accepts the last day of the
             // year 9999, which is beyond jiff's range.
-            Err(_) if humantime::parse_rfc3339(text).is_ok() => Ok(Some(text.to_owned())),
+            Err(_) if api_model::parse_rfc3339(text).is_some() => Ok(Some(text.to_owned())),
             Err(error) => Err(Error::Usage(format!("{field}: {error}"))),
         }
     }

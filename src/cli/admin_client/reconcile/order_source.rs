@@ -20,7 +20,7 @@ fn is_open(payment: &PaymentJson) -> bool {
 
 /// Returns whether the payment is still being processed or cancelled.
 fn is_in_progress(payment: &PaymentJson, now: SystemTime) -> bool {
-    let pay_by = humantime::parse_rfc3339(&payment.pay_by).unwrap_or(UNIX_EPOCH);
+    let pay_by = api_model::parse_system_time(&payment.pay_by).unwrap_or(UNIX_EPOCH);
     is_open(payment) && now < pay_by + CANCEL_GRACE_PERIOD
 }
 
@@ -144,7 +144,7 @@ pub(super) fn unix_secs(time: SystemTime) -> u64 {
 }
 
 fn created_at_secs(order: &OrderJson) -> u64 {
-    humantime::parse_rfc3339(&order.created_at).map_or(0, unix_secs)
+    api_model::parse_system_time(&order.created_at).map_or(0, unix_secs)
 }
 
 #[cfg(test)]

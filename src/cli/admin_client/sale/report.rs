@@ -17,7 +17,7 @@ pub(super) fn format_report(report: ReportJson) -> String {
     let duration = report.seconds_to_sell_out.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let after = duration.map(|time| match time.as_secs() {
         0..60 => format!(", after {:.1}s", time.as_secs_f64()),
-        seconds => format!(", after {}", humantime::format_duration(Duration::from_secs(seconds))),
+        seconds => format!(", after {}", api_model::format_duration(Duration::from_secs(seconds))),
     });
 
     let short_products = report.products.iter().filter(|product| product.shortfall > 0);

@@ -113,7 +113,7 @@ impl ClusterFixture {
 }
 
 pub(crate) fn format_rfc3339(time: SystemTime) -> String {
-    humantime::format_rfc3339_millis(time).to_string()
+    api_model::system_time_text(time)
 }
 
 pub(crate) async fn sleep_until(time: SystemTime) {
