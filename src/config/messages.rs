@@ -1,6 +1,5 @@
 //! Loads the texts of the sale page and of mail. A merchant's file replaces single texts, and any that it lacks
-//! stay in the built-in language or in English. An upgrade must not put English into a complete translation, so
-//! a text that a release adds has a stand-in.
+//! stay in the built-in language or in English.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,33 +20,6 @@ const TEXT_BYTES_MAX: usize = 4_096;
 const KEY_BYTES_MAX: usize = 200;
 const TIME_FORMAT_KEY: &str = "mail.format.time";
 const NUMERIC_TIME_FORMAT: &str = "%Y-%m-%d %H:%M %Z";
-
-/// For a text that a translation can predate: its key, an older key, and what to use if only that one is translated.
-/// `{older}` is the older text. An empty stand-in leaves out a note that the older release did not show.
-#[rustfmt::skip]
-const STAND_INS: &[(&str, &str, &str)] = &[
-    ("charge.tax_stated", "charge.tax", "({older})"),
-    ("mail.order_cancellation.subject", "order.status.cancelled", "{older}: {product}"),
-    ("mail.order_cancellation.heading", "order.status.cancelled", "{older}"),
-    ("mail.order_cancellation.text", "order.status.cancelled", "{older}: {product}"),
-    ("mail.order_cancellation.button", "mail.refund.button", "{older}"),
-    ("mail.wait_cancellation.subject", "mail.sale_cancellation.subject", "{older}"),
-    ("mail.wait_cancellation.heading", "mail.sale_cancellation.heading", "{older}"),
-    ("mail.wait_cancellation.text", "mail.sale_cancellation.subject", "{older}"),
-    ("mail.wait_cancellation.button", "front.title", "{older}"),
-    ("mail.refund.order", "mail.refund.text", "#{number}"),
-    ("page.to_step", "page.sale", "↓"),
-    ("time.days_and_time", "time.days", "{days} {older} {time}"),
-    ("draw.pay_hours", "draw.due", ""),
-    ("draw.pay_minutes", "draw.due", ""),
-    ("draw.one_entry", "draw.enter", ""),
-    ("product.choose", "product.option", "{older}?"),
-    ("error.out_of_stock", "error.taken", "{older}"),
-    ("error.open_payments", "error.busy", "{older}"),
-    ("error.too_many_declines", "error.busy", "{older}"),
-    ("gate.progress", "gate.waiting.title", "{older}"),
-    ("gate.keep_place", "gate.waiting.title", ""),
-];
 
 pub(super) fn read(settings: &RawSettings) -> Result<BTreeMap<Language, Messages>, Error> {
     let english = built_in(ENGLISH);
@@ -76,7 +48,7 @@ fn complete(files: BTreeMap<Language, Messages>) -> BTreeMap<Language, Messages>
         let mut messages = all.get(base).cloned().unwrap_or_default();
         messages.extend(texts);
         if base != "en" {
-            avoid_english(&mut messages);
+            avoid_english_months(&mut messages);
         }
         all.insert(language, messages);
     }
@@ -90,13 +62,7 @@ fn complete(files: BTreeMap<Language, Messages>) -> BTreeMap<Language, Messages>
     all
 }
 
-fn avoid_english(translated: &mut Messages) {
-    for &(key, older_key, stand_in) in STAND_INS {
-        if let Some(text) = translated.get(older_key).map(|older| fill(stand_in, &[("older", older)])) {
-            translated.entry(key.to_owned()).or_insert(text);
-        }
-    }
-
+fn avoid_english_months(translated: &mut Messages) {
     // The English format names the month, and such names exist only in English.
     let has_translated_mail = translated.keys().any(|key| key.starts_with("mail."));
     if has_translated_mail {
@@ -231,48 +197,6 @@ mod tests {
     fn french(texts: Messages) -> Messages {
         let language = parse_language("fr").expect("a valid tag");
         complete(BTreeMap::from([(language.clone(), texts)])).remove(&language).expect("French")
-    }
-
-    /// Marks each text of a release as translated, and returns the keys that are then still in English.
-    fn english_keys_after_translating(released_keys: &str) -> Vec<String> {
-        let english = built_in(ENGLISH);
-        let translated = released_keys.lines().map(|key| (key.to_owned(), format!("fr {}", english[key])));
-        let mut messages = french(translated.collect());
-
-        messages.retain(|key, text| english[key] == *text);
-        messages.into_keys().collect()
-    }
-
-    #[test]
-    fn upgrade_puts_no_english_into_a_complete_translation() {
-        for keys in [
-            include_str!("../../web/messages/released/0.6.0.txt"),
-            include_str!("../../web/messages/released/0.5.0.txt"),
-        ] {
-            assert_eq!(english_keys_after_translating(keys), [""; 0], "give each new text a stand-in");
-        }
-
-        // Only a shop that turns on a feature of 0.5.0 shows these.
-        assert_eq!(
-            english_keys_after_translating(include_str!("../../web/messages/released/0.4.0.txt")),
-            ["draw.excluded", "draw.mailbox_entered", "gate.blocked.lead", "gate.blocked.title"]
-        );
-
-        // The notice goes to the shop's staff, whose console is in English too.
-        let mut keys = english_keys_after_translating(include_str!("../../web/messages/released/0.3.0.txt"));
-        keys.retain(|key| key.starts_with("mail.") || key.starts_with("charge."));
-        assert!(keys.iter().all(|key| key.starts_with("mail.withdrawal_notice.")), "{keys:?}");
-    }
-
-    #[test]
-    fn stand_in_replaces_neither_a_translation_nor_the_english_of_an_untranslated_mail() {
-        let order_text = |json| french(built_in(json))["mail.refund.order"].clone();
-        assert_eq!(order_text(r#"{"pay.button": "Payer"}"#), "order {number}");
-        assert_eq!(order_text(r#"{"mail.refund.text": "Pour {product}"}"#), "#{number}");
-        assert_eq!(
-            order_text(r#"{"mail.refund.text": "x", "mail.refund.order": "la commande"}"#),
-            "la commande"
-        );
     }
 
     #[test]

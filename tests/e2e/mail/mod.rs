@@ -344,37 +344,6 @@ async fn mail_names_what_was_refunded_or_cancelled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn complete_translation_of_an_earlier_release_leaves_no_english_in_mail() {
-    let mut shop = Shop::prepare(false).await;
-    let translate = |key| match key {
-        "mail.refund.text" => (key, "Rembours pour {product}."),
-        _ => (key, "texte"),
-    };
-    let keys = include_str!("../../../web/messages/released/0.3.0.txt").lines();
-    let directory = shop.cluster.file_path("messages");
-    fs::create_dir(&directory).expect("a directory");
-    fs::write(directory.join("fr.json"), Value::from_iter(keys.map(translate)).to_string())
-        .expect("writable");
-    let config = fs::read_to_string(shop.cluster.config_path()).expect("a file");
-    let config = config.replace("[shop]", "[shop]\nlanguage = \"fr\"\nmessages = \"messages\"");
-    fs::write(shop.cluster.config_path(), config).expect("writable");
-    shop.cluster.start_all().await;
-
-    let product = json!({ "name": "Cap", "price": { "amount": 900, "currency": "eur" }, "stock": 9, "payment": "none" });
-    shop.call(ApiRequest::new(Method::PUT, "/v1/products/cap").with_admin_token().body(product)).await;
-    let buy =
-        ApiRequest::post("/v1/products/cap/purchases").with_service_token().buyer("email:ann@example.org");
-    let bought = shop.call(buy.idempotency_key("k").body(json!({ "quantity": 1 }))).await;
-    let order = bought.str_field("order_id");
-    shop.call(refund_request(order, "amount", json!({ "amount": 100 }))).await;
-    let unit = json!({ "amount": 0, "lines": [{ "product_id": "cap", "quantity": 1 }] });
-    shop.call(refund_request(order, "unit", unit)).await;
-
-    shop.smtp.wait_for_mail("ann@", "Rembours pour #").await;
-    shop.smtp.wait_for_mail("ann@", "texte: 1 ").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn withdrawal_reaches_the_buyer_although_the_sellers_mail_is_refused() {
     let mut shop = Shop::start().await;
     shop.smtp.set_faults(&[("shop@", SUSPENDED)]);
