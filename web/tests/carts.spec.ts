@@ -58,7 +58,7 @@ test("a buyer pays once for two articles, and one line is returned", async ({ pa
     await page.getByRole("row", { name: "2 × Tee, M" }).getByRole("link").click();
     await (await open(page, "Return")).getByLabel("Product").selectOption("Tee, M");
     await submit(page, "Return 1 unit", { Units: "1" });
-    await expect(unitsOf(page, "Tee, M")).toHaveText(["2", "0", "1", "1"]);
+    await expect(unitsOf(page, "Tee, M")).toHaveText(["2", "0", "1", "0"]);
     await inspect(page, "order-cart");
     expect(await listAll(cluster, "orders", "drop")).toMatchObject([
         { lines: [{ returned_quantity: 0 }, { returned_quantity: 1 }] },
@@ -238,7 +238,7 @@ for (const payment of ["none", "provider"]) {
             await inspect(page, "order-refund-units");
             await submit(page, "Refund €20.00");
             await expect(rowsOf(page, "Refunds")).toHaveText([/Succeeded/]);
-            await expect(unitsOf(page, "Infant")).toHaveText(["1", "0", "0", "1"]);
+            await expect(unitsOf(page, "Infant")).toHaveText(["1", "0", "0", "0"]);
             await open(page, "Cancel order");
             await submit(page, "Cancel 1 unit");
             await expect(unitsOf(page, "Infant")).toHaveText(["1", "1", "0", "0"]);

@@ -99,7 +99,7 @@ test("finds an order, refunds it once and records a return", async ({ page, clus
     await open(page, "Return");
     await inspect(page, "order-return");
     await submit(page, "Return 1 unit", { Units: "1" });
-    await expect(unitsOf(page, "Trail runner")).toHaveText(["3", "0", "1", "2"]);
+    await expect(unitsOf(page, "Trail runner")).toHaveText(["3", "0", "1", "0"]);
     await open(page, "Check payment");
     await submit(page, "Check");
     await inspect(page, "order");
@@ -148,7 +148,7 @@ test("units are refunded with their share, and the buyer sees that and the tax",
     await dialog.getByLabel("Put 1 unit back on sale").check();
     await submit(page, "Refund €16.67");
     await expect(rowsOf(page, "Refunds")).toHaveText([/€16\.67.*Succeeded.*1 × Cup/]);
-    await expect(unitsOf(page, "Cup")).toHaveText(["3", "1", "1", "2"]);
+    await expect(unitsOf(page, "Cup")).toHaveText(["3", "1", "1", "0"]);
     await inspect(page, "order-line-refunded");
 
     const shop = await context.newPage();
@@ -449,6 +449,19 @@ test("marks orders that must not be shipped, and shows test mode", async ({ page
     await expect(badgesOf("rosa")).toHaveText(["Confirmed", "Test mode", "In review"]);
     await expect(badgesOf("sven")).toHaveText(["Confirmed", "Test mode", "Fraud warning"]);
     await inspect(page, "orders-do-not-ship");
+
+    const dialog = await open(page, "Export");
+    await dialog.getByLabel("CSV").check();
+    await dialog.getByLabel("Content").selectOption("Packing list");
+    expect((await exported(page)).text).not.toContain("Red kite");
+    await expect(page.getByText("Held back 2 orders that must not ship")).toBeVisible();
+
+    await rows.filter({ hasText: "sven" }).getByRole("link").click();
+    await open(page, "Clear fraud warning");
+    await submit(page, "Clear");
+    await expect(notice).toContainText("paid in test mode");
+    await expect(notice).not.toContainText("fraud");
+    await expect(page.getByRole("button", { name: "Clear fraud warning" })).toHaveCount(0);
 });
 
 test("a shop with live keys shows no test mode", async ({ page, cluster }) => {

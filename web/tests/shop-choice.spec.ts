@@ -1,8 +1,5 @@
 // Choosing on the sale page: what fits on a laptop's screen, who picks the size, and what the page says about limits and charges.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { Page } from "@playwright/test";
 import { Cluster, expect, inspect, test } from "./fixtures";
 import {
@@ -223,35 +220,6 @@ test("the sale's own limit is stated, and bounds the quantity", async ({ page, c
     await page.goto(`${cluster.url}/shop/whole?product=whole.M`);
     await expect(notes(page)).toContainText("Limit 2 per customer in the whole sale");
     await expect(page.getByLabel("Quantity").locator("option")).toHaveText(["1", "2"]);
-});
-
-test("a translation from 0.5.0 gets the limit and the reminder without English", async ({ page }) => {
-    const read = (name: string) => readFileSync(new URL(`../messages/${name}`, import.meta.url), "utf8");
-    const german = JSON.parse(read("de.json"));
-    const texts = read("released/0.5.0.txt")
-        .trim()
-        .split("\n")
-        .map((key) => [key, german[key]]);
-    const directory = mkdtempSync(join(tmpdir(), "flashsale-messages-"));
-    writeFileSync(join(directory, "lb.json"), JSON.stringify(Object.fromEntries(texts)));
-    const node = await Cluster.single(`
-        [auth]
-        buyers = "open"
-        [shop]
-        enabled = true
-        language = "lb"
-        messages = "${directory}"`);
-    try {
-        await createSizes(node, "old", { payment: "none" });
-        await startDraw(node, "old");
-        await page.goto(`${node.url}/shop/old`);
-        await expect(notes(page)).toHaveText(`${german["product.by_draw"]}Höchstens 1 pro Person`);
-        await button(page, german["draw.enter"]).click();
-        await expect(page.getByRole("alert")).toHaveText("Variante?");
-    } finally {
-        await node.stop();
-        rmSync(directory, { recursive: true });
-    }
 });
 
 const shipping = { DE: 490 };

@@ -1,7 +1,8 @@
 //! Routes that show the delivery status of webhooks and sinks, and that replay events to them. A sink is a
 //! PostgreSQL database or Kafka cluster that receives events.
 
-use api_model::request::{Body, EventReplayBody, parse_rfc3339};
+use api_model::parse_rfc3339;
+use api_model::request::{Body, EventReplayBody};
 use api_model::{ReplayJson, SinkList};
 use axum::http::StatusCode;
 use axum::response::Response;

@@ -1,9 +1,10 @@
 //! Tests of the declared request bodies, without a server: what they send, accept and say.
 
 use api_model::format_rfc3339;
+use api_model::parse_rfc3339;
 use api_model::request::{
     Body, CartBody, GateBody, Nested, NodeReplacementBody, Parsed, PaymentDetailsBody, PriceBody,
-    ProductBody, PurchaseBody, SalePatch, StockAdjustmentBody, parse_rfc3339,
+    ProductBody, PurchaseBody, SalePatch, StockAdjustmentBody,
 };
 use engine::UnixMillis;
 use serde_json::{Value, json};

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
 
 use config::backup::Location;
 use engine::ShardId;
@@ -52,7 +51,7 @@ pub fn run(args: &SourceArgs, out: &Path, is_json: bool) -> Result<(), Error> {
     let mut rows = Vec::new();
     for (id, (shard, ManifestShard { log_index, .. })) in shards.iter().zip(&manifest.shards).enumerate() {
         let SalvagedShard { source, term, unknown_entry_count, last_write_at, .. } = shard;
-        let at = api_model::time_text(last_write_at);
+        let at = api_model::time_text(*last_write_at);
         if is_json {
             rows.push(json!({
                 "shard": id, "source": source, "term": term, "log_index": log_index,

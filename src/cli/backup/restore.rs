@@ -1,7 +1,7 @@
 //! `flashsale restore`: creates a new cluster's data directories from a backup.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use config::backup::Location;
 use config::{Config, NodeSection, node_config};

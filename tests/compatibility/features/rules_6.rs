@@ -1,9 +1,7 @@
 //! The cases of the features of rules 6.
 
-use cluster::{ApiResponse, wait_until_some};
 use serde_json::{Value, json};
 
-use super::super::TIMEOUT;
 use super::case::{Case, EMPTY};
 
 pub(super) async fn shared_payments(case: &Case<'_>) {

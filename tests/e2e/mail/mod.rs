@@ -10,7 +10,7 @@ use cluster::{
     refund_request, wait_until, wait_until_some,
 };
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 use smtp_server::{Fault, SmtpServer};
 
 use super::sign_in::with_sign_in_by_email;

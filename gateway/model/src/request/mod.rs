@@ -25,4 +25,4 @@ pub use operators::*;
 pub use products::*;
 pub use reservations::*;
 pub use rule::{Parsed, Rule};
-pub use texts::{AccessCode, MetadataInput, Text, parse_color, parse_rfc3339};
+pub use texts::{AccessCode, MetadataInput, Text, parse_color};
