@@ -250,7 +250,7 @@ mod tests {
             let members =
                 Vec::from_iter(members.iter().map(|(node, role)| json!({"node": node, "role": role})));
             let status = json!({
-                "name": "shop", "answered_by": 1, "replicas": 3, "nodes": nodes,
+                "name": "shop", "answered_by": 1, "problems": [], "replicas": 3, "nodes": nodes,
                 "shards": [{"id": 0, "leader": 2, "term": 1, "members": members, "replicas": replicas}],
             });
             check_healthy(&serde_json::from_value(status).expect("a valid status"), None)

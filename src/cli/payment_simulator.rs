@@ -53,9 +53,9 @@ pub struct Args {
         verbatim_doc_comment
     )]
     virtual_clock: Option<Option<SystemTime>>,
-    /// Refuse a POST without Content-Type, as Stripe's own mock server does.
-    #[arg(long)]
-    strict: bool,
+    /// Has no effect.
+    #[arg(long = "strict", hide = true)]
+    _strict: bool,
     /// Print one JSON object when ready, instead of text.
     #[arg(long)]
     json: bool,
@@ -106,7 +106,6 @@ async fn serve(args: &Args) -> Result<(), Error> {
         seed: args.seed,
         clock,
         ca_file: ca,
-        is_strict: args.strict,
         ..options
     })
     .await?;

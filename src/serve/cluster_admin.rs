@@ -92,7 +92,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         };
 
         let problems = diagnose(&status, UNIX_EPOCH + telemetry::wall_clock::now());
-        ClusterStatus { problems: Some(problems), ..status }
+        ClusterStatus { problems, ..status }
     }
 
     async fn compact_logs(&self, deadline: Instant) -> Vec<(u64, Result<(), String>)> {

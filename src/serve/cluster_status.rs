@@ -203,7 +203,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             .iter()
             .map(|(name, nodes)| DifferingSetting { name: name.clone(), nodes: nodes.clone() })
             .collect(),
-        problems: None,
+        problems: Vec::new(),
     }
 }
 
@@ -286,7 +286,7 @@ async fn paused_shards(node: &Node) -> Vec<u16> {
         let op = ShardOp::Query(Query::Recovery);
         let was_paused = stats.is_paused();
         let may_be_paused = was_paused || !node.replicas.members(shard).is_voter(node.config.node);
-        if may_be_paused && op.required_state_machine_version() <= stats.active_state_machine_version() {
+        if may_be_paused && stats.can_serve() {
             queries.push(async move {
                 let is_paused = match node.router.request(shard, op, deadline).await {
                     Ok(CommandResult::Done { response: ShardResponse::Recovery(state), .. }) => {

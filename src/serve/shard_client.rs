@@ -147,10 +147,6 @@ impl ShardClient for NodeShardClient {
     }
 
     async fn revocations(&self, deadline: Instant) -> Option<Vec<Revocation>> {
-        // The router would wait for an upgrade, which would delay every change during a rolling upgrade.
-        if self.state_machine_version(OPERATOR_SHARD) < Query::Revocations.required_state_machine_version() {
-            return None;
-        }
         match self.query(OPERATOR_SHARD, Query::Revocations, deadline).await {
             Ok(Ok(ShardResponse::Revocations(revocations))) => Some(revocations),
             _ => None,

@@ -144,8 +144,8 @@ fn accepts_windows_encoded_files_and_start_time_with_utc_offset() {
 }
 
 #[tokio::test]
-async fn only_the_strict_simulator_needs_a_content_type() {
-    for (options, status) in [(&[][..], 200), (&["--strict"], 400)] {
+async fn simulator_needs_a_content_type() {
+    for options in [&[][..], &["--strict"]] {
         let directory = tempfile::tempdir().expect("create temp dir");
         let simulator = SimulatorProcess::start(directory.path(), options);
         let url = format!("{}/v1/customers", simulator.ready_line["url"].as_str().expect("a URL"));
@@ -153,6 +153,6 @@ async fn only_the_strict_simulator_needs_a_content_type() {
 
         let response = request.bearer_auth("sk_test_flashsale_0001").send().await.expect("request succeeds");
 
-        assert_eq!(response.status(), status, "{options:?}");
+        assert_eq!(response.status(), 400, "{options:?}");
     }
 }

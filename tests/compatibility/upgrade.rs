@@ -1,7 +1,7 @@
 //! Tests a rolling upgrade from a released binary to the current build. During the upgrade, buyers make
 //! purchases, visitors pass a gate, a webhook receives events, and a client polls for events.
 
-mod checkout;
+mod older_release;
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -9,23 +9,19 @@ use std::time::Duration;
 
 use cluster::invariants::{check_cluster_state, check_idempotent_replays, replica_hashes};
 use cluster::{
-    Api, ApiRequest, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, GATE_PATH, LoadProfile, NODE_IDS,
+    Api, ApiRequest, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS,
     PaymentProviderSimulator, Product, ReservationAttempt, StopSignal, wait_until, wait_until_empty,
 };
-use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::TIMEOUT;
-use super::recorded_call::{
-    RecordedCall, breaking_differences, has_released_default_type, json_str, record_get, send_as_admin,
-};
-use super::release::Release;
+use super::recorded_call::{RecordedCall, breaking_differences, has_released_default_type, json_str};
+use super::release::{Release, V0_7};
 use super::sample_sale::rules_4::{self, Credentials};
 use super::sample_sale::{
     self, WebhookReceiver, index_by_id, keyed_requests, poll_events, rules_5, rules_6, rules_7,
 };
 use crate::chaos::fair_access::gate::start_moving_line;
-use crate::e2e::sign_in::wait_for_status;
 
 const SHARD_IDS: [u16; 3] = [0, 1, 2];
 
@@ -38,7 +34,7 @@ enum Build {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn rolling_upgrade_loses_no_reservations_or_events() {
-    let release = Release::from_env();
+    let release = V0_7;
     let receiver = WebhookReceiver::start().await;
     let webhook_url = Some(receiver.url.clone());
     let extra_log_filter = ClusterSettings::with_small_log().extra_log_filter;
@@ -59,69 +55,37 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
         let profile = LoadProfile { buyer_count: 3, pay_percent: 60, ..LoadProfile::default() };
         loads.push(BuyerLoad::start(&cluster, Product::on_shard(shard, "load", 1_000_000), profile).await);
     }
-    api.put_product(&Product::new("plain", 10)).await;
     let mut writes = sample_sale::run(release, &api, 1, "released").await;
-    let credentials = if release.rules >= 4 { Some(Credentials::create(&api).await) } else { None };
-    let line = if release.rules >= 4 { Some(start_moving_line(&cluster).await) } else { None };
+    let credentials = Credentials::create(&api).await;
+    let line = start_moving_line(&cluster).await;
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
-    verify_mixed_versions(release, &cluster, "one-upgraded", credentials.as_ref(), &mut writes).await;
-    if release.rules >= 5 {
-        writes.extend(verify_keys_replay_on_both_builds(release, &api).await);
-    }
+    verify_mixed_versions(release, &cluster, "one-upgraded", &credentials, &mut writes).await;
+    writes.extend(verify_keys_replay_on_both_builds(release, &api).await);
     restart_with_build(&mut cluster, 2, Build::Current).await;
     install_snapshots_on_released_node(&mut cluster).await;
-    verify_mixed_versions(release, &cluster, "two-upgraded", credentials.as_ref(), &mut writes).await;
+    verify_mixed_versions(release, &cluster, "two-upgraded", &credentials, &mut writes).await;
     // The released build must read the snapshots and the log that the current build wrote, and the journal that it has
     // cut after a crash.
     cluster.kill(&[2]);
     cluster.start_and_wait(&[2]).await;
     restart_with_build(&mut cluster, 2, Build::Released).await;
-    verify_mixed_versions(release, &cluster, "rolled-back", credentials.as_ref(), &mut writes).await;
+    verify_mixed_versions(release, &cluster, "rolled-back", &credentials, &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
     restart_with_build(&mut cluster, 3, Build::Current).await;
     wait_for_state_machine_upgrade(&cluster).await;
-    for (request, expected) in requests_with_new_values() {
-        let response = send_as_admin(&api, 1, request).await;
-        assert!(
-            response.status == 201 && breaking_differences("", &expected, &response.body).is_empty(),
-            "{response:?}"
-        );
-    }
-    for (request, expected) in requests_to_new_routes() {
-        let response = send_as_admin(&api, 1, request).await;
-        assert!(
-            response.status == 200 && breaking_differences("", &expected, &response.body).is_empty(),
-            "{response:?}"
-        );
-    }
-    verify_rules_4_works(&cluster).await;
-    if let Some(credentials) = credentials {
-        credentials.verify(&cluster).await;
-    }
+    credentials.verify(&cluster).await;
     verify_idempotent_replays(&api, &writes).await;
-    assert!(honours_key_of_join(&api, "upgraded").await);
-    if release.rules >= 4 {
-        rules_4::verify_sale_continues(&api, "released").await;
-    }
-    if release.rules >= 5 {
-        rules_5::verify_sale_continues(&api, "released").await;
-    }
-    if release.rules >= 6 {
-        rules_6::verify_sale_continues(&api, "released").await;
-    }
-    if release.rules >= 7 {
-        rules_7::verify_sale_continues(&api, "released").await;
-    }
+    rules_4::verify_sale_continues(&api, "released").await;
+    rules_5::verify_sale_continues(&api, "released").await;
+    rules_6::verify_sale_continues(&api, "released").await;
+    rules_7::verify_sale_continues(&api, "released").await;
 
     cluster.stop(3).await;
     select_build(&mut cluster, 3, Build::Released);
-    // A release can rejoin unless the upgrade activated rules that it lacks.
-    if release.rules < u64::from(engine::MAX_STATE_MACHINE_VERSION) {
-        let exit = cluster.start_expecting_exit(3).await;
-        assert!(exit.status != 0 && exit.stderr.contains("newer flashsale"), "{exit:?}");
-        select_build(&mut cluster, 3, Build::Current);
-    }
+    let exit = cluster.start_expecting_exit(3).await;
+    assert!(exit.status != 0 && exit.stderr.contains("newer flashsale"), "{exit:?}");
+    select_build(&mut cluster, 3, Build::Current);
     cluster.start_and_wait(&[3]).await;
 
     let mut buyer_request_history = Vec::new();
@@ -129,9 +93,7 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
         load.wait_for_reserved_units(20).await;
         buyer_request_history.extend(load.stop().await);
     }
-    if let Some(line) = line {
-        eprintln!("verified {} turns at the gate", line.stop().await);
-    }
+    eprintln!("verified {} turns at the gate", line.stop().await);
     check_cluster_state(&cluster, &buyer_request_history).await;
     let mut polled_events = event_poller.stop().await;
     let mut stored_events = poll_events(&api, 3, &mut start_cursor).await;
@@ -197,81 +159,16 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     }
 }
 
-async fn verify_rules_2_is_refused(cluster: &Cluster) {
-    let api = &cluster.api;
-    for (request, _) in requests_with_new_values() {
-        for (node, status) in [(1, 503), (3, 400)] {
-            let response =
-                api.client.send(node, &request.clone().with_admin_token()).await.expect("a response");
-            assert_eq!(response.status, status, "{request:?}: {response:?}");
-        }
-    }
-    for (request, _) in requests_to_new_routes() {
-        for (node, status) in [(1, 503), (3, 404)] {
-            let response =
-                api.client.send(node, &request.clone().with_admin_token()).await.expect("a response");
-            assert_eq!(response.status, status, "{request:?}: {response:?}");
-        }
-    }
-    cluster.run_cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
-}
-
-/// Returns requests that create a gate, a staff token and a note.
-async fn requests_that_need_rules_4(api: &Api) -> [ApiRequest; 3] {
-    let gate = json!({"origins": ["https://shop.example"], "max_active": 1});
-    let orders = RecordedCall::record(api, 1, ApiRequest::get("/v1/orders").buyer("keeps")).await.response;
-    let note_path = format!("/v1/orders/{}/note", json_str(&orders["data"][0]["id"]));
-    [
-        ApiRequest::new(Method::PUT, GATE_PATH).idempotency_key("gate").body(gate),
-        ApiRequest::post("/v1/tokens").body(json!({"name": "Desk", "role": "viewer"})),
-        ApiRequest::new(Method::PUT, note_path).body(json!({"note": "Called"})),
-    ]
-}
-
-async fn verify_rules_4_is_refused(api: &Api) {
-    for request in requests_that_need_rules_4(api).await.map(ApiRequest::with_admin_token) {
-        for (node, statuses) in [(1, &[503][..]), (3, &[404, 405])] {
-            let response = api.client.send(node, &request).await.expect("a response");
-            assert!(statuses.contains(&response.status), "{request:?}: {response:?}");
-        }
-    }
-}
-
-async fn verify_rules_4_works(cluster: &Cluster) {
-    let api = &cluster.api;
-    let [gate, token, note] = requests_that_need_rules_4(api).await;
-
-    assert_eq!(send_as_admin(api, 3, ApiRequest::get(GATE_PATH)).await.status, 404);
-    RecordedCall::record(api, 1, gate).await;
-    assert_eq!(record_get(api, 3, GATE_PATH).await.response["max_active"], 1);
-
-    let created = RecordedCall::record(api, 1, token).await.response;
-    wait_for_status(cluster, json_str(&created["token"]).to_owned().leak(), 200).await;
-
-    let note = RecordedCall::record(api, 1, note).await;
-    assert_eq!(record_get(api, 3, &note.path).await.response["note"], "Called");
-}
-
-/// Checks a cluster in which node 1 runs the current build and node 3 the released one. A release before rules 4
-/// has no `credentials`.
+/// Checks a cluster in which node 1 runs the current build and node 3 the released one.
 async fn verify_mixed_versions(
     release: Release,
     cluster: &Cluster,
     phase_name: &str,
-    credentials: Option<&Credentials>,
+    credentials: &Credentials,
     writes: &mut Vec<RecordedCall>,
 ) {
     let api = &cluster.api;
-    if release.rules < 2 {
-        verify_rules_2_is_refused(cluster).await;
-    } else {
-        // Rules 2 would count the key against the operators' limit, so it must not reach the log.
-        assert_eq!(honours_key_of_join(api, phase_name).await, release.rules >= 3);
-    }
-    match credentials {
-        Some(credentials) => credentials.verify(cluster).await,
-        None => verify_rules_4_is_refused(api).await,
-    }
+    credentials.verify(cluster).await;
 
     writes.extend(sample_sale::run(release, api, 1, &format!("{phase_name}-current")).await);
     let released_node_writes = sample_sale::run(release, api, 3, &format!("{phase_name}-released")).await;
@@ -291,10 +188,6 @@ async fn verify_mixed_versions(
             "new rules are active in a mixed cluster"
         );
     }
-    if release.rules < 2 {
-        assert_eq!(send_as_admin(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
-        assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
-    }
 }
 
 /// Stores keys through each build, and retries them on both. Returns the calls.
@@ -309,50 +202,12 @@ async fn verify_keys_replay_on_both_builds(release: Release, api: &Api) -> Vec<R
     [current_writes, released_writes].concat()
 }
 
-/// Returns whether a buyer who has left a waitlist stays off it when the join is retried.
-async fn honours_key_of_join(api: &Api, buyer: &str) -> bool {
-    let mut product = Product::new("awaited", 0).to_json();
-    product["waitlist"] = json!(true);
-    send_as_admin(api, 1, ApiRequest::new(Method::PUT, "/v1/products/awaited").body(product)).await;
-    let request = |method| ApiRequest::new(method, "/v1/products/awaited/waitlist").buyer(buyer);
-    for (method, status) in [(Method::POST, 200), (Method::DELETE, 204), (Method::POST, 200)] {
-        assert_eq!(send_as_admin(api, 1, request(method).idempotency_key("key")).await.status, status);
-    }
-    send_as_admin(api, 1, request(Method::DELETE)).await.status == 404
-}
-
 async fn verify_idempotent_replays(api: &Api, writes: &[RecordedCall]) {
     for write in writes {
         for node in NODE_IDS {
             assert_eq!(write.replay_and_compare(api, node).await, [""; 0]);
         }
     }
-}
-
-/// Returns requests with field values that need rules 2, each with a part of its expected response.
-fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
-    let mut product = Product::new("with-sku", 10).to_json();
-    product["sku"] = json!("Größe-M");
-    let reserve = ApiRequest::post("/v1/products/plain/reservations").idempotency_key("new");
-    let (metadata, buyer) = (json!({"quantity": 1, "metadata": {"city": "Köln"}}), "b".repeat(70));
-    [
-        (ApiRequest::new(Method::PUT, "/v1/products/with-sku").body(product.clone()), product),
-        (reserve.clone().buyer("buyer").body(metadata.clone()), metadata),
-        (reserve.buyer(&buyer).body(json!({"quantity": 1})), json!({"buyer_id": buyer})),
-    ]
-}
-
-/// Returns requests to routes that release 0.1.0 lacks, each with a part of its expected response. The
-/// test also sends these requests during its upgrade, when they must be refused. The first request must later
-/// find an empty queue, which shows that the refused requests to join it had no effect.
-fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
-    let queue_settings = json!({"mode": "queue", "max_active": 1, "paused": true});
-    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue_settings);
-    let join = ApiRequest::post("/v1/groups/plain/queue").buyer("buyer");
-    [
-        (set_mode, json!({"mode": "queue", "queue": {"waiting": 0}})),
-        (join, json!({"status": "waiting", "position": 1})),
-    ]
 }
 
 /// Polls the nodes for events in turn. All polls share one cursor, so each build must accept the cursors of

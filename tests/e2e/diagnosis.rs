@@ -238,17 +238,13 @@ async fn run_with_recorded_status(status: &Value, args: &str) -> CliOutput {
 }
 
 #[tokio::test]
-async fn commands_judge_a_status_only_if_it_has_no_list() {
+async fn commands_go_by_the_nodes_list_of_problems() {
     let nodes = [1, 2, 3, 4].map(|id| json!({ "id": id, "http": "", "peer": "", "reachable": id <= 2 }));
     let members = [(1, "voter"), (2, "voter"), (3, "leaving"), (4, "joining")]
         .map(|(node, role)| json!({ "node": node, "role": role }));
     let replicas = [1, 2].map(|node| json!({ "node": node, "applied_index": 9, "lag": 0 }));
     let shard = json!({ "id": 0, "leader": 1, "term": 1, "members": members, "replicas": replicas });
     let mut status = json!({ "name": "shop", "answered_by": 1, "nodes": nodes, "shards": [shard] });
-
-    let older = run_with_recorded_status(&status, STRICT_CHECK).await;
-    older.assert_last_stderr_line(1, &["needs attention: node_unreachable;"]);
-    assert!(!older.stdout.contains("quorum") && older.stderr.contains("older release"), "{older:?}");
 
     status["problems"] = json!([]);
     run_with_recorded_status(&status, STRICT_CHECK).await.assert_success();

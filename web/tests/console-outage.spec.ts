@@ -168,20 +168,6 @@ test("an election shows no banner unless it lasts", async ({ page, victim }) => 
     await page.unrouteAll({ behavior: "wait" });
 });
 
-test("the console judges an older node's status by itself", async ({ page, victim }) => {
-    await page.route("**/v1/cluster", async (route) =>
-        route.fulfill({ json: { ...(await (await route.fetch()).json()), problems: undefined } }),
-    );
-    await signIn(page, victim, "#/cluster");
-    await expect(page.getByText("Healthy")).toBeVisible();
-
-    victim.kill(2);
-    await expect(banner(page)).toContainText(/Sales continue.*Node 2 has not responded.*Node 2: start it/);
-    victim.kill(3);
-    await expect(banner(page)).toContainText(/All sales are stopped, unless.*Start the stopped nodes/);
-    await page.unrouteAll({ behavior: "wait" });
-});
-
 test("failing backups are on every page, and differing settings on the cluster page", async ({
     page,
     victim,

@@ -210,12 +210,6 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
         await expect(page.getByText("Attempts and latency leave out node 3")).toBeVisible();
         await expect(page.getByRole("table")).toContainText(MARKUP);
         await inspect(page, "live-degraded");
-        // As during an upgrade, when a node of 0.5.0 answers.
-        await page.route("**/v1/cluster", async (route) => {
-            const status = await (await route.fetch()).json();
-            for (const shard of status.shards) delete shard.awaited_voters;
-            await route.fulfill({ json: status });
-        });
         await page.getByRole("link", { name: "View the cluster" }).click();
         await expect(page.getByText("Degraded")).toBeVisible();
         await expect(page.getByRole("table", { name: "Nodes" })).toContainText(/Node 3\s*Unreachable/);
@@ -224,7 +218,6 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
         await page.getByRole("button", { name: "Run audit" }).click();
         await expect(page.getByText("The audit passed. It could not check node 3.")).toBeVisible();
         await inspect(page, "cluster-degraded");
-        await page.unrouteAll({ behavior: "wait" });
 
         await cluster.start(3);
         await expect(page.getByText("Healthy")).toBeVisible();

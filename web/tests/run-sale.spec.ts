@@ -220,7 +220,7 @@ test("warnings about the setup come with their remedies", async ({ page, cluster
     });
 });
 
-test("a sale can be paused through a node of an earlier release", async ({ page, cluster }) => {
+test("a sale can be paused through a node that lags behind", async ({ page, cluster }) => {
     await page.route("**/v1/groups/legacy", async (route) => {
         const json = await (await route.fetch()).json();
         for (const field of ["state", "totals", "setup_warnings", "max_per_buyer"]) delete json[field];

@@ -198,10 +198,8 @@ impl<'a> Planner<'a> {
     fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a ProductJson>, FieldError> {
         let key =
             RowKey { id: &parsed.id, id_is_explicit: parsed.id_is_explicit, sku: parsed.sku.as_deref() };
-        let has_other_name = |name: &str| {
-            !parsed.earlier_texts.contains(&("name", name.to_owned()))
-                && parsed.api_fields.name.as_ref().is_some_and(|new_name| new_name != name)
-        };
+        let has_other_name =
+            |name: &str| parsed.api_fields.name.as_ref().is_some_and(|new_name| new_name != name);
         self.index.find(key, self.options.group.as_deref(), has_other_name)
     }
 
@@ -264,7 +262,6 @@ impl<'a> Planner<'a> {
         parsed: &mut ParsedProduct,
         product: &ProductJson,
     ) -> Result<ImportAction, FieldError> {
-        parsed.keep_earlier_texts(product);
         let mut body = self.build_body(parsed, Some(product))?;
         if body.lanes.is_some_and(|lanes| lanes != product.lanes) {
             let message =

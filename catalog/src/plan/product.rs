@@ -52,5 +52,4 @@ pub fn diff(old: &Value, new: &Value) -> Vec<FieldChange> {
 }
 
 /// The fields of a product that only the server sets.
-pub const READ_ONLY_FIELDS: [&str; 6] =
-    ["id", "status", "current_stock", "revision", "created_at", "stream_url"];
+const READ_ONLY_FIELDS: [&str; 6] = ["id", "status", "current_stock", "revision", "created_at", "stream_url"];

@@ -36,8 +36,6 @@ pub(crate) struct ParsedProduct {
     pub(crate) sku: Option<String>,
     /// The fields that are sent to the API unchanged.
     pub(crate) api_fields: ProductBody,
-    /// Fields, and other texts that earlier versions made of the same cells.
-    pub(crate) earlier_texts: Vec<(&'static str, String)>,
     pub(crate) price_text: Option<PriceText>,
     pub(crate) discount: Option<Discount>,
     pub(crate) currency: Option<String>,
@@ -144,7 +142,6 @@ impl ParsedProduct {
             article_hint: ArticleHint::read(record),
             sku,
             api_fields,
-            earlier_texts: earlier_texts(record, name.as_deref(), description.as_deref()),
             price_text: PriceText::read(record, "price"),
             discount: Discount::read(record)?,
             currency: record.parse("currency", money::parse_currency)?,
@@ -157,29 +154,6 @@ impl ParsedProduct {
             metadata: read_metadata(record)?,
             warnings,
         })
-    }
-
-    /// Keeps each text of the `stored` product that an earlier version made of the same cells.
-    pub(crate) fn keep_earlier_texts(&mut self, stored: &ProductJson) {
-        for &(field, ref text) in &self.earlier_texts {
-            let stored_text = if field == "name" { Some(&stored.name) } else { stored.description.as_ref() };
-            if stored_text != Some(text) {
-                continue;
-            }
-
-            let fields = &mut self.api_fields;
-            let new_text =
-                if field == "name" { &mut fields.name } else { fields.description.get_or_insert(None) };
-            if new_text.replace(text.clone()).as_ref() == Some(text) {
-                continue;
-            }
-
-            let outdated = Message::from(if field == "name" { EXTENDED } else { CONVERTED });
-            self.warnings.retain(|warning| *warning != outdated);
-            let cause =
-                format!("the {field} matches the file and is kept, although a new product would get another");
-            self.warnings.push(message::TEXT_KEPT.about(field, cause));
-        }
     }
 }
 
@@ -205,24 +179,6 @@ fn from_option_list(record: &ProductRecord<'_>, name: &str) -> Option<String> {
 
 pub(crate) const EXTENDED: &str = "several variants have this name, so their options or SKUs are added to it";
 const CONVERTED: &str = "the description is converted from HTML to plain text";
-
-/// Returns the name without options and the description with its HTML, as version 0.2.0 could store them.
-fn earlier_texts(
-    record: &ProductRecord<'_>,
-    name: Option<&str>,
-    description: Option<&str>,
-) -> Vec<(&'static str, String)> {
-    if matches!(record.layout, ColumnLayout::Shopify | ColumnLayout::Vendure) {
-        return Vec::new();
-    }
-    let bare_name = record.text("name").map(text::to_single_line).filter(|it| Some(&**it) != name);
-    let source = record.text("description").filter(|&it| Some(it) != description);
-    let source = source.and_then(|it| validate_as::<engine::LongText>(it).ok());
-    [("name", bare_name), ("description", source)]
-        .into_iter()
-        .filter_map(|(field, it)| Some((field, it?)))
-        .collect()
-}
 
 /// Returns the product's id and article. If the import names a group, the article replaces the file's own group.
 fn place_in_group(record: &ProductRecord<'_>, id: String) -> Result<(String, Option<String>), FieldError> {

@@ -50,7 +50,6 @@ pub(crate) fn make_distinct(
             {
                 Ok(extended) => {
                     product.api_fields.name = Some(extended);
-                    product.earlier_texts.push(("name", name.clone()));
                     EXTENDED
                 }
                 Err(_) => "several variants have this name, and it has no room for their options; shorten it",

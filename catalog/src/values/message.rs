@@ -109,7 +109,6 @@ remedies! {
     PARENT_ROW = "parent_row",
         "to sell it too, pass --ignore \"{}\"",
         "to sell it too, skip the column with the `ignore` option";
-    TEXT_KEPT = "text_kept",
         "to change it, edit the cell or use `product update --{}`",
         "to change it, edit the cell or the product";
     CHOOSE_GROUP = "group_needed",

@@ -20,7 +20,7 @@ from processes import TIMEOUT_SECONDS, Server, reserve_port
 
 BINARY = Path(os.environ["FLASHSALE"]).resolve()
 OLD_BINARY = Path(os.environ.get("FLASHSALE_OLD", BINARY)).resolve()
-OLD_IMAGES = ["flashsale:0.3.0", "flashsale:0.4.0", "flashsale:0.5.0", "flashsale:0.6.0", "flashsale:0.7.0"]
+OLD_IMAGES = ["flashsale:0.7.0"]
 
 
 class Pods:

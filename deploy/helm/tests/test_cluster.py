@@ -18,9 +18,6 @@ from processes import CommandError, run
 
 DEPLOY = Path(__file__).parents[2]
 CHART = DEPLOY / "helm/flashsale"
-RELEASE_BEFORE_CHART = "06e13bc5"
-FIRST_CHART_RELEASE = "0e699cee"
-RELEASE_BEFORE_TRAFFIC_POLICY = "a1abcd26"
 LATEST_RELEASE = "12d7e4cb"
 STORAGE = ["flashsale-1", "flashsale-2", "flashsale-3"]
 GATEWAY = "flashsale-gateway-1"
@@ -169,25 +166,11 @@ class ClusterTest(unittest.TestCase):
         self.pods.recreate("flashsale-1")
         self.sell("flashsale-1", "https")
 
-    def test_upgrade_manifests(self) -> None:
-        self.kubernetes.enter_namespace("manifests")
-        before = self.start_manifests(RELEASE_BEFORE_CHART)
-        self.kubernetes.kubectl("apply", "--kustomize", DEPLOY / "kubernetes")
-        self.finish_upgrade(before)
-
     def test_upgrade_latest_manifests(self) -> None:
         self.kubernetes.enter_namespace("latest-manifests")
         before = self.start_manifests(LATEST_RELEASE)
         self.kubernetes.kubectl("apply", "--kustomize", DEPLOY / "kubernetes")
         self.finish_upgrade(before)
-
-    def test_upgrade_first_chart(self) -> None:
-        self.kubernetes.enter_namespace("first-chart")
-        self.upgrade_chart(FIRST_CHART_RELEASE)
-
-    def test_upgrade_chart_without_traffic_policy(self) -> None:
-        self.kubernetes.enter_namespace("no-traffic-policy")
-        self.upgrade_chart(RELEASE_BEFORE_TRAFFIC_POLICY)
 
     def test_upgrade_latest_chart(self) -> None:
         self.kubernetes.enter_namespace("latest-chart")
@@ -202,7 +185,7 @@ class ClusterTest(unittest.TestCase):
 
     def test_upgrade_to_helm(self) -> None:
         self.kubernetes.enter_namespace("adoption")
-        before = self.start_manifests(RELEASE_BEFORE_CHART)
+        before = self.start_manifests(LATEST_RELEASE)
         self.helm("install", "--take-ownership", "--server-side=false")
         self.helm("upgrade", "--set=config.cluster.bootstrap=false,storage.resources.limits.memory=4Gi")
         self.kubernetes.helm("rollback", "flashsale")

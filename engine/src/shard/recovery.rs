@@ -19,7 +19,8 @@ use crate::types::limits::{DUE_TIMERS_MAX, LOSSES_MAX, RESTORED_PAYMENT_GRACE};
 use crate::types::recovery::Loss;
 use crate::types::saga::{PaymentTask, PaymentTaskStep, ShopId};
 use crate::types::{
-    Batch, BuyerId, Command, EventPayload, Feature, InvalidField, Recovery, Refusal, Stock, UnixMillis,
+    Batch, BuyerId, Command, EventPayload, Feature, InvalidField, OLDEST_SERVED_VERSION, Recovery, Refusal,
+    Stock, UnixMillis,
 };
 
 /// The state machine version that every build supports which can load a restored shard.
@@ -43,6 +44,11 @@ impl Shard {
     /// Returns `false` for a new or restored shard that has yet to apply [`Command::InitShard`].
     pub fn is_initialized(&self) -> bool {
         self.hash_key.is_some() && !self.recovery.awaits_init
+    }
+
+    /// Returns whether the shard is initialized, and has rules under which it may take requests.
+    pub fn can_serve(&self) -> bool {
+        self.is_initialized() && self.state_machine_version >= OLDEST_SERVED_VERSION
     }
 
     /// Returns the shard's identity if a restore chose it, and otherwise 0. What derives from it therefore

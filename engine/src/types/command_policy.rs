@@ -316,14 +316,6 @@ impl Command {
         }
     }
 
-    /// Returns whether the command may be sent with an idempotency key under `state_machine_version`. Version
-    /// 2 would count a buyer's joins against the operators' limit on keys, which buyers could then exhaust.
-    #[inline]
-    pub fn accepts_idempotency_key(&self, state_machine_version: u16) -> bool {
-        Feature::KeyedJoins.is_in(state_machine_version)
-            || !matches!(self, Command::Access(command) if command.buyer().is_some())
-    }
-
     /// Returns the order that this command changes.
     pub fn order(&self) -> Option<OrderId> {
         if let Some(RequiredObject::Order(order)) = self.policy().required_object {

@@ -6,6 +6,9 @@
 /// raises it.
 pub const INITIAL_STATE_MACHINE_VERSION: u16 = 1;
 
+/// A shard replays its log under older versions too, but takes requests only from this one on.
+pub const OLDEST_SERVED_VERSION: u16 = 7;
+
 /// The newest state machine version that this build supports. A version fixes which commands exist and how
 /// they are applied. Each [`Batch`](super::Batch) is applied under its own version, so the behaviour of a released
 /// version must never change.

@@ -45,7 +45,7 @@ pub use batch::{Batch, Proposal};
 pub use command::Command;
 pub use event::{Event, EventPayload};
 pub use event_block::EventBlock;
-pub use feature::{Feature, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION};
+pub use feature::{Feature, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, OLDEST_SERVED_VERSION};
 pub use id::{
     ActivityId, AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId,
 };

@@ -269,31 +269,6 @@ pub enum ProviderResult {
 }
 
 impl ProviderResult {
-    /// Returns the closest result that a state machine version before 3 can apply.
-    #[must_use]
-    pub fn without_card(self) -> ProviderResult {
-        match self {
-            ProviderResult::CardAuthorized { capture_before, .. } => {
-                ProviderResult::Authorized { capture_before }
-            }
-            result => result,
-        }
-    }
-
-    /// Returns the closest result that version 1 of the state machine can apply. A shard still runs that
-    /// version during a rolling upgrade.
-    #[must_use]
-    pub fn downgrade_to_initial_state_machine(self) -> ProviderResult {
-        match self {
-            ProviderResult::StartedWithWindow(_) => ProviderResult::Started,
-            ProviderResult::RequestFailed(code) => ProviderResult::Rejected(code),
-            ProviderResult::TimedOut => ProviderResult::Unchanged,
-            ProviderResult::PartiallyCaptured(_) => ProviderResult::Captured,
-            // `RefundReduced` and `PaymentObserved` need no downgrade, because no task of version 1 produces them.
-            result => result,
-        }
-    }
-
     pub(super) fn required_state_machine_version(&self) -> u16 {
         use ProviderResult::{
             PartiallyCaptured, PaymentObserved, RefundReduced, RequestFailed, StartedWithWindow, TimedOut,

@@ -137,11 +137,6 @@ impl Row<'_> {
         let charges = self.order.charges.iter().flatten().filter(|charge| charge.kind == kind);
         self.order_amount(charges.map(|charge| charge.amount.unsigned_abs()).sum::<u64>())
     }
-
-    /// Older servers report the tax only here.
-    fn tax_charge(&self) -> Option<(f64, u64)> {
-        self.order.charges.iter().flatten().find_map(|charge| charge.rate.zip(charge.included_amount))
-    }
 }
 
 type ReadCell = fn(&Row<'_>) -> Cell;
@@ -171,11 +166,8 @@ const COLUMNS: [(&str, ReadCell); 38] = [
     ("tax_amount", |row| row.charge_total(ExtraChargeKind::Tax)),
     ("fee_amount", |row| row.charge_total(ExtraChargeKind::Fee)),
     ("discount_amount", |row| row.charge_total(ExtraChargeKind::Discount)),
-    ("tax_rate", |row| number(row.order.tax_rate.or(row.tax_charge().map(|(rate, _)| rate)))),
-    ("included_tax_amount", |row| {
-        let in_charge = row.tax_charge().map_or(0, |(_, amount)| amount);
-        row.order_amount(row.order.included_tax_amount.unwrap_or(in_charge))
-    }),
+    ("tax_rate", |row| number(row.order.tax_rate)),
+    ("included_tax_amount", |row| row.order_amount(row.order.included_tax_amount.unwrap_or(0))),
     ("currency", |row| Cell::Text(row.order.currency.to_ascii_uppercase())),
     ("capture", |row| text(Some(&row.order.capture))),
     ("buyer_id", |row| text(Some(&row.order.buyer_id))),

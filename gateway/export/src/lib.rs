@@ -1,5 +1,5 @@
 //! The columns and file formats of exports. The gateway and the command line both start from the API's JSON,
-//! so they write the same file, and the command line also works with older nodes.
+//! so they write the same file.
 
 mod columns;
 mod csv_writer;

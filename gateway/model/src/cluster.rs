@@ -80,9 +80,8 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schema(required)]
     pub differing_settings: Vec<DifferingSetting>,
-    /// What is wrong, the most severe first. A node of 0.6.0 or earlier omits the list.
-    #[schema(value_type = Vec<ClusterProblem>)]
-    pub problems: Option<Vec<ClusterProblem>>,
+    /// What is wrong, the most severe first.
+    pub problems: Vec<ClusterProblem>,
 }
 
 /// The results of the scheduled backups.

@@ -37,7 +37,7 @@ pub struct GateJson {
     pub group: Option<String>,
     pub visitors_per_unit: u32,
     pub fail_open: bool,
-    // These are left out while they are off, so that an older node accepts a retrieved gate during an upgrade.
+    // These are left out while they are off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site_name: Option<String>,
     #[schema(schema_with = schemas::time_or_null)]

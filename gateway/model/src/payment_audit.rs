@@ -96,8 +96,8 @@ pub struct AlarmCounts {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = ShopIds)]
 pub struct ShopIdsJson {
-    /// The id of each shard, in the order of their numbers. It is null until the shard has rules version 7.
-    pub data: Vec<Option<String>>,
+    /// The id of each shard, in the order of their numbers.
+    pub data: Vec<String>,
 }
 
 /// The kind of a payment alarm. Each kind is described by the field of the same name in `Alarms`.

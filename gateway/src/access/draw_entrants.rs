@@ -64,12 +64,6 @@ async fn exclude_entrants(
     let key = group_command_key(&group, &request.headers, "exclude")?;
 
     let shard = context.shard_of(&ProductId::from(&group));
-    if !context.has(Feature::DrawMailboxes, shard) {
-        // A node that has just started learns the shard's rules only with its leader.
-        _ = context.query_or_refusal(shard, Query::Access(group.clone()), request.deadline).await?;
-    }
-    let is_held_back = !context.has(Feature::DrawMailboxes, shard) && domains.is_empty();
-
     let named = context.resolve_buyers(buyers, request.deadline).await?;
     let is_named = BTreeSet::from_iter(&named);
     let mut all = named.clone();
@@ -81,18 +75,11 @@ async fn exclude_entrants(
             AccessCommand::ExcludeEntrants { group: group.clone(), extension, buyers: buyers.to_vec() };
         Command::Access(Box::new(command))
     };
-    let under_rules_6 = command_for(&all);
-    let under_rules_5 = command_for(&all[..all.len().min(ADMIT_BUYERS_MAX)]);
-    let of_release_0_5 = command_for(&named);
+    let command = command_for(&all);
 
-    // A retry can reach an older node, which knows only its own form. Until rules 6, that node can run 0.5.0.
-    let (command, mut forms) = if is_held_back {
-        (under_rules_5.clone(), vec![of_release_0_5, under_rules_5])
-    } else if domains.is_empty() {
-        (under_rules_6.clone(), vec![under_rules_6, under_rules_5, of_release_0_5])
-    } else {
-        (under_rules_6.clone(), vec![under_rules_6, under_rules_5])
-    };
+    // A stored key can be from rules 5, which took fewer buyers, or from 0.5.0, which took only the named ones.
+    let mut forms = vec![command.clone(), command_for(&all[..all.len().min(ADMIT_BUYERS_MAX)])];
+    forms.extend(domains.is_empty().then(|| command_for(&named)));
     forms.dedup();
 
     let result = context.submit_in_forms(shard, command, forms, key, request.deadline).await;

@@ -134,11 +134,7 @@ impl HandlerContext {
     async fn known_buyers(&self, ids: Vec<BuyerId>, deadline: Instant) -> Result<BTreeSet<BuyerId>, Problem> {
         let client = &*self.backend.shard_client;
         let shards = (0..client.shard_count()).map(ShardId);
-        let query = Query::KnownBuyers(ids.clone());
-        // During a rolling upgrade, the older nodes still give out these ids.
-        if shards.clone().any(|shard| !self.has(Feature::CountryDomains, shard)) {
-            return Ok(ids.into_iter().collect());
-        }
+        let query = Query::KnownBuyers(ids);
         let mut known = BTreeSet::new();
         for response in try_join_all(shards.map(|shard| self.query(shard, query.clone(), deadline))).await? {
             let ShardResponse::Buyers(buyers) = response else {

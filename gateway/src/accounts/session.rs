@@ -109,11 +109,7 @@ async fn sign_out(context: HandlerContext, request: ApiRequest) -> Result<Respon
     let tokens = context.authenticator.api_tokens();
     if let Some(Session { credential, expires_at, .. }) = tokens.session_signer().verify(&request.headers) {
         let command = Command::Revoke(credential, Some(expires_at));
-        match context.submit_or_refusal(OPERATOR_SHARD, command, request.deadline).await? {
-            // During a rolling upgrade, nodes of the earlier release accept the cookie whatever this one does.
-            Ok(()) | Err(Refusal::NotReady) => {}
-            Err(refusal) => return Err(refusal.into()),
-        }
+        context.submit_or_refusal(OPERATOR_SHARD, command, request.deadline).await??;
         tokens.revoke(&[Revocation { credential, revoked_at: time::now(), expires_at: Some(expires_at) }]);
     }
     let cookies = tokens.session_signer().deletion_cookies(&request.headers);

@@ -57,13 +57,9 @@ impl HandlerContext {
 
     /// Learns of every staff token so far. If that fails, this node's own copy has to do.
     pub(crate) async fn refresh_staff_tokens(&self) {
-        if self.has(Feature::StaffTokens, OPERATOR_SHARD) {
-            let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
-            self.read_staff_tokens(
-                |query| async move { self.query(OPERATOR_SHARD, query, deadline).await.ok() },
-            )
+        let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
+        self.read_staff_tokens(|query| async move { self.query(OPERATOR_SHARD, query, deadline).await.ok() })
             .await;
-        }
     }
 
     async fn read_staff_tokens<F: Future<Output = Option<ShardResponse>>>(&self, ask: impl Fn(Query) -> F) {

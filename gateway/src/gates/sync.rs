@@ -61,9 +61,7 @@ fn deadline() -> std::time::Instant {
 }
 
 async fn discover(context: &HandlerContext, gates: &LocalGates, shard: ShardId) {
-    if context.has(Feature::Gates, shard)
-        && let Some(ShardResponse::Gates(views)) = local_query(context, shard, Query::Gates).await
-    {
+    if let Some(ShardResponse::Gates(views)) = local_query(context, shard, Query::Gates).await {
         for view in views {
             _ = gates.gate(context, &view.name, deadline()).await;
         }

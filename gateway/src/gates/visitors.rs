@@ -405,9 +405,7 @@ impl VisitorRequest {
             .limiter
             .acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard))?;
 
-        // A shard on older rules does not accept a join that has an address.
-        let address = self.request.client_ip.filter(|_| context.has(Feature::GateOptions, shard));
-        let action = GateAction::join(self.id.into(), address.map(Into::into), entrance);
+        let action = GateAction::join(self.id.into(), self.request.client_ip.map(Into::into), entrance);
         let command = Command::Access(Box::new(AccessCommand::Gate(self.gate.view.name.clone(), action)));
         let output =
             context.submit(shard, command, None, self.request.deadline).await.map_err(|problem| {

@@ -441,8 +441,7 @@ impl HandlerContext {
     }
 
     pub(crate) fn stream_url_signer(&self, credential: Credential) -> StreamUrlSigner<'_> {
-        let is_revocable = self.has(Feature::RevocableStreamTickets, ShardId(0));
-        let mut signer = self.stream_ticket_keys.url_signer(time::now(), credential, is_revocable);
+        let mut signer = self.stream_ticket_keys.url_signer(time::now(), credential);
         let is_shop = matches!(credential, Credential::ApiToken(_) | Credential::Session(..));
         signer.hides_fraud_codes = !is_shop;
         signer

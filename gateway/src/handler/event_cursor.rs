@@ -42,7 +42,7 @@ impl StartPosition {
 impl fmt::Display for EventCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut bytes = codec::encode(&(&self.history_id, &self.sequences));
-        // Until a shard has recorded a loss, a node of an older release may have to read the cursor.
+        // Most clusters never record a loss, and their cursors stay short.
         if self.loss_ids.iter().any(|&id| id != 0) {
             codec::encode_into(&self.loss_ids, &mut bytes);
         }

@@ -113,13 +113,8 @@ impl Action {
 }
 
 impl HandlerContext {
-    /// Asks a replica, which may lag. Returns `None` while an older node might be unable to decode the query.
+    /// Asks a replica, which may lag.
     pub(crate) async fn poll_operator_shard(&self, query: Query) -> Option<ShardResponse> {
-        if self.backend.shard_client.state_machine_version(OPERATOR_SHARD)
-            < query.required_state_machine_version()
-        {
-            return None;
-        }
         let response = self.backend.access.local_query(OPERATOR_SHARD, query);
         tokio::time::timeout(OPERATOR_SHARD_TIMEOUT, response).await.ok()??.ok()
     }

@@ -67,10 +67,8 @@ impl HandlerContext {
 
     /// Returns the storefront with every acknowledged change.
     pub(crate) async fn current_storefront(&self, deadline: Instant) -> Result<Arc<StorefrontView>, Problem> {
-        if self.has(Feature::Storefront, OPERATOR_SHARD) {
-            let query = Query::Storefront(self.storefront().revision);
-            self.adopt_storefront(self.query(OPERATOR_SHARD, query, deadline).await?);
-        }
+        let query = Query::Storefront(self.storefront().revision);
+        self.adopt_storefront(self.query(OPERATOR_SHARD, query, deadline).await?);
         Ok(self.storefront())
     }
 

@@ -41,7 +41,7 @@ const TICKET_BYTES: usize = PAYLOAD_BYTES + SIGNATURE_BYTES;
 
 const BUYER_FLAG: u8 = 1;
 /// Marks a signature as 128-bit SipHash-2-4 instead of truncated HMAC-SHA256. Every hold needs a signature, and SHA-256
-/// is slow on some CPUs. Nodes from before rules 4 refuse such a ticket.
+/// is slow on some CPUs.
 const SIPHASH_FLAG: u8 = 2;
 
 /// What a ticket allows, and on whose authority.
@@ -96,16 +96,8 @@ impl StreamTicketKeys {
     }
 
     /// Returns a signer for URL tickets issued at `now`.
-    pub(crate) fn url_signer(
-        &self,
-        now: UnixMillis,
-        credential: Credential,
-        is_revocable: bool,
-    ) -> StreamUrlSigner<'_> {
-        // Nodes of earlier releases refuse a ticket that is bound to a credential.
-        let (credential, flags) =
-            if is_revocable { (credential, SIPHASH_FLAG) } else { (Credential::Irrevocable, 0) };
-        StreamUrlSigner { keys: Some(self), now, credential, flags, hides_fraud_codes: false }
+    pub(crate) fn url_signer(&self, now: UnixMillis, credential: Credential) -> StreamUrlSigner<'_> {
+        StreamUrlSigner { keys: Some(self), now, credential, hides_fraud_codes: false }
     }
 
     /// Issues a ticket for reconnecting to a stream.
@@ -224,7 +216,6 @@ pub(crate) struct StreamUrlSigner<'a> {
     keys: Option<&'a StreamTicketKeys>,
     now: UnixMillis,
     credential: Credential,
-    flags: u8,
     /// Whether the caller must not read decline codes that suggest fraud. It is here because no reservation is
     /// rendered without its caller's signer, so no route can forget it.
     pub(crate) hides_fraud_codes: bool,
@@ -236,7 +227,6 @@ impl StreamUrlSigner<'_> {
         keys: None,
         now: UnixMillis(0),
         credential: Credential::Irrevocable,
-        flags: 0,
         hides_fraud_codes: false,
     };
 
@@ -249,7 +239,13 @@ impl StreamUrlSigner<'_> {
         let expires_at = url_ticket_expiry(product.created_at, self.now);
         let url = format!("/v1/products/{}/stock/stream?ticket=", product.id);
         let grant = Grant { audience: ResponseAudience::Observer, credential: self.credential };
-        self.keys?.append_ticket(url, StreamTicketSubject::Stock(&product.id), grant, expires_at, self.flags)
+        self.keys?.append_ticket(
+            url,
+            StreamTicketSubject::Stock(&product.id),
+            grant,
+            expires_at,
+            SIPHASH_FLAG,
+        )
     }
 
     /// Returns the URL of a reservation stream that shows the fields that `audience` may see.
@@ -270,7 +266,7 @@ impl StreamUrlSigner<'_> {
             StreamTicketSubject::Reservation(reservation.id),
             grant,
             expires_at,
-            self.flags,
+            SIPHASH_FLAG,
         )
     }
 }
@@ -348,14 +344,6 @@ mod tests {
         ] {
             assert_eq!(keys_from_byte(7).audience(subject, ticket), Some(ResponseAudience::Buyer));
         }
-    }
-
-    #[test]
-    fn url_ticket_keeps_the_released_signature_until_it_is_revocable() {
-        let keys = keys_from_byte(7);
-        let flags =
-            |is_revocable| keys.url_signer(UnixMillis(0), Credential::Irrevocable, is_revocable).flags;
-        assert_eq!([flags(false), flags(true)], [0, SIPHASH_FLAG]);
     }
 
     #[test]

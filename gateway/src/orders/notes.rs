@@ -38,12 +38,8 @@ fn note_response(note: Option<&OrderNote>) -> Response {
 async fn get_note(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
     let shard = context.check_shard_exists(id.shard())?;
-    // No order has a note until every node is upgraded.
-    let query =
-        if context.has(Feature::OrderNotes, shard) { Query::OrderNote(id) } else { Query::Order(id, None) };
-    match context.query(shard, query, request.deadline).await? {
+    match context.query(shard, Query::OrderNote(id), request.deadline).await? {
         ShardResponse::OrderNote(note) => Ok(note_response(note.as_ref())),
-        ShardResponse::Order(_) => Ok(note_response(None)),
         other => Err(Problem::unexpected_response(&other)),
     }
 }

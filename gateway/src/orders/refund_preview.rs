@@ -45,10 +45,8 @@ struct RefundPreviewJson {
     refundable_amount: u64,
     /// The units that would go back on sale.
     restocked_quantity: u32,
-    /// The refunded lines, in the order's sequence. Absent until the cluster accepts `restock_quantity`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    lines: Option<Vec<LinePreviewJson>>,
+    /// The refunded lines, in the order's sequence.
+    lines: Vec<LinePreviewJson>,
 }
 
 /// What a refund would do to the stock of one product.
@@ -83,10 +81,6 @@ async fn preview_refund(PathId(id): PathId<OrderId>, mut request: ApiRequest) ->
     let refunds = read_refunds(&context, id, request.deadline).await?;
     set_amount_step(&context, &order, &mut refund);
     let rules = context.backend.shard_client.state_machine_version(shard);
-    let has_exact_restocks = Feature::ExactRestocks.is_in(rules);
-    if !has_exact_restocks && !refund.extension.exact_units.is_empty() {
-        return Err(Refusal::NotReady.into());
-    }
     let preview = line_refunds::preview(&order, &refunds, &refund, rules)?;
 
     let amount = refund.amount.filter(|_| !refund.extension.is_amount_expected).unwrap_or(preview.amount);
@@ -103,7 +97,7 @@ async fn preview_refund(PathId(id): PathId<OrderId>, mut request: ApiRequest) ->
         currency: order.price.currency.to_string(),
         refundable_amount: preview.refundable_amount,
         restocked_quantity: preview.lines.iter().map(|line| line.restocked_units).sum(),
-        lines: has_exact_restocks.then(|| preview.lines.iter().map(LinePreviewJson::from).collect()),
+        lines: preview.lines.iter().map(LinePreviewJson::from).collect(),
     };
     Ok(json_response(StatusCode::OK, &json))
 }

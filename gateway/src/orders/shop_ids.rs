@@ -28,14 +28,9 @@ impl ResponseObject for ShopIdsJson {}
 async fn list_shop_ids(request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
     let deadline = request.deadline;
-    let read = async |shard| {
-        if !context.has(Feature::ShopIds, shard) {
-            return Ok(None);
-        }
-        match context.query(shard, Query::ShopId, deadline).await? {
-            ShardResponse::ShopId(id) => Ok(Some(id.to_string())),
-            response => Err(Problem::unexpected_response(&response)),
-        }
+    let read = async |shard| match context.query(shard, Query::ShopId, deadline).await? {
+        ShardResponse::ShopId(id) => Ok(id.to_string()),
+        response => Err(Problem::unexpected_response(&response)),
     };
 
     let shards = (0..context.backend.shard_client.shard_count()).map(ShardId);

@@ -164,9 +164,6 @@ pub(super) async fn allows_low_prices(
 ) -> Result<bool, Problem> {
     let Ok(group) = GroupId::new(group) else { return Ok(false) };
     let shard = context.shard_of(&ProductId::from(&group));
-    if !context.has(Feature::FreeCartLines, shard) {
-        return Ok(false);
-    }
     match context.query(shard, Query::Sale(group), deadline).await {
         Err(problem) if problem.code() != ErrorCode::NotFound => Err(problem),
         response => Ok(matches!(response, Ok(ShardResponse::Sale(sale)) if sale.settings.allows_carts)),
@@ -248,7 +245,7 @@ async fn compare_and_swap_product(
         }
         let revision = stored.as_ref().map_or(0, |stored| stored.revision);
         precondition.check(revision)?;
-        let command = build_write_command(context, id, validated_product, stored.as_deref(), Some(revision));
+        let command = build_write_command(id, validated_product, stored.as_deref(), Some(revision));
         match context.submit_product_edit(id, command, None, deadline).await {
             Err(problem) if problem.code() == ErrorCode::PreconditionFailed => {}
             result => return result,
@@ -260,18 +257,13 @@ async fn compare_and_swap_product(
 /// Builds the command that writes the product. Nodes that are not upgraded yet support only `PutProduct`, so
 /// `SaveProduct` is used only to change the details (SKU, description and so on) or to set `paused`.
 fn build_write_command(
-    context: &HandlerContext,
     id: &ProductId,
     validated_product: ValidatedProduct,
     stored: Option<&ProductView>,
     if_revision: Option<u64>,
 ) -> Command {
     let stored_details = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
-    let mut details = validated_product.merge_details(stored_details.clone());
-    // An import gives each new product a position, and must work during a rolling upgrade.
-    if stored.is_none() && !context.has(Feature::ProductPositions, context.shard_of(id)) {
-        details.position.0 = None;
-    }
+    let details = validated_product.merge_details(stored_details.clone());
     let put = PutProduct { product: id.clone(), terms: validated_product.terms, if_revision };
     if details == stored_details && validated_product.paused.is_none() {
         Command::PutProduct(Box::new(put))

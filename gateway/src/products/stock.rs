@@ -117,11 +117,6 @@ async fn with_defaults(
     mut adjustment: ChangeStock,
     deadline: Instant,
 ) -> Result<ChangeStock, Problem> {
-    let shard = context.shard_of(&adjustment.product);
-    if context.has(Feature::CatalogEdits, shard) && !context.has(Feature::ProtectedPayments, shard) {
-        return Ok(adjustment);
-    }
-
     let mut deducts_sales = body.deduct_sales.unwrap_or(body.on_hand.is_some());
     if let Some(on_hand) = body.on_hand.filter(|_| body.deduct_sales.is_none()) {
         // A count that leaves out more units than are sold may include any of them. It is applied only to lower the stock.

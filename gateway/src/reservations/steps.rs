@@ -144,11 +144,7 @@ impl ReservationAttempt {
                     .cached_product(&self.product)
                     .is_none_or(|it| it.terms.payment_mode == PaymentMode::None)
         };
-        if self.fields.metadata.get("email").is_some()
-            && may_be_free()
-            && context.has(Feature::TrustedEmail, self.shard)
-            && is_from_shop()
-        {
+        if self.fields.metadata.get("email").is_some() && may_be_free() && is_from_shop() {
             self.fields.extras.get_or_insert_default().is_email_trusted.0 = true;
         }
     }

@@ -147,8 +147,8 @@ async fn operator_excludes_a_cluster_only_until_entries_close() {
 const ANN: &str = "ann@mail.example";
 const SIGNED_IN_ANN: &str = "email:ann@mail.example";
 
-async fn gateway_with_open_draw(rules: u16) -> GatewayFixture {
-    let backend = FakeBackend::with_rules(rules);
+async fn gateway_with_open_draw_of_rules_5() -> GatewayFixture {
+    let backend = FakeBackend::with_rules(5);
     let gateway = backend.clone().into_gateway(test_config(BuyerAuth::Open));
     let fixture = GatewayFixture { app: gateway.public_app(), backend, gateway };
 
@@ -182,8 +182,8 @@ fn exclude_on_older_node(fixture: &GatewayFixture, key: &str, ids: &[impl AsRef<
 }
 
 #[tokio::test]
-async fn exclusion_of_an_older_release_replays_during_and_after_the_upgrade() {
-    let fixture = gateway_with_open_draw(5).await;
+async fn exclusion_of_an_older_release_replays_after_the_upgrade() {
+    let fixture = gateway_with_open_draw_of_rules_5().await;
     enter_draw(&fixture, ANN, "shoe.42", None).await.assert_status(200);
     let bots = Vec::from_iter((0..600).map(|number| format!("{number}@bot.example")));
     let signed_in_bots = bots.iter().map(|bot| format!("email:{bot}"));
@@ -195,48 +195,26 @@ async fn exclusion_of_an_older_release_replays_during_and_after_the_upgrade() {
     exclude_on_older_node(&fixture, "0.6.0 long", &bots_under_rules_5);
     enter_draw(&fixture, "bo", "shoe.42", None).await.assert_status(200);
 
-    for is_upgraded in [false, true] {
-        if is_upgraded {
-            fixture.backend.activate_rules(6);
-        }
+    fixture.backend.activate_rules(engine::OLDEST_SERVED_VERSION);
+    for (key, ids) in [
+        ("0.5.0", json!([ANN])),
+        ("0.6.0", json!([ANN])),
+        ("0.5.0 long", json!(bots)),
+        ("0.6.0 long", json!(bots)),
+    ] {
+        let retry = exclude_with_key(&fixture, key, &json!({ "buyer_ids": ids })).await;
+        assert_eq!(retry.assert_status(200)["draw"]["entries"], 0, "{key}: the first response predates bo");
+        assert_eq!(retry.header("idempotent-replayed"), Some("true"), "{key}");
 
-        for (key, ids) in [
-            ("0.5.0", json!([ANN])),
-            ("0.6.0", json!([ANN])),
-            ("0.5.0 long", json!(bots)),
-            ("0.6.0 long", json!(bots)),
-        ] {
-            let retry = exclude_with_key(&fixture, key, &json!({ "buyer_ids": ids })).await;
-            assert_eq!(
-                retry.assert_status(200)["draw"]["entries"],
-                0,
-                "{key}: the first response predates bo"
-            );
-            assert_eq!(retry.header("idempotent-replayed"), Some("true"), "{key}");
-
-            for other in [json!(["bo"]), json!([ANN, "bo"]), json!([SIGNED_IN_ANN])] {
-                let reuse = exclude_with_key(&fixture, key, &json!({ "buyer_ids": other })).await;
-                reuse.assert_problem(422, "idempotency_key_reused");
-            }
+        for other in [json!(["bo"]), json!([ANN, "bo"]), json!([SIGNED_IN_ANN])] {
+            let reuse = exclude_with_key(&fixture, key, &json!({ "buyer_ids": other })).await;
+            reuse.assert_problem(422, "idempotency_key_reused");
         }
     }
 
     let with_domain = json!({ "buyer_ids": [ANN], "domains": ["bot.example"] });
     exclude_with_key(&fixture, "0.5.0", &with_domain).await.assert_problem(422, "idempotency_key_reused");
     assert_eq!(fixture.get(DRAW_ENTRIES_PATH).buyer("bo").await.assert_status(200)["status"], "entered");
-}
-
-#[tokio::test]
-async fn exclusion_replays_on_the_oldest_release_that_the_rules_allow() {
-    for (rules, ids_of_that_release) in [(5, &[ANN][..]), (6, &[ANN, SIGNED_IN_ANN])] {
-        let fixture = gateway_with_open_draw(rules).await;
-        enter_draw(&fixture, SIGNED_IN_ANN, "shoe.42", None).await.assert_status(200);
-        fixture.backend.forget_rules();
-
-        let response = exclude_with_key(&fixture, "key", &json!({ "buyer_ids": [ANN] })).await;
-        assert_eq!(response.assert_status(200)["draw"]["excluded"], 1, "the other spelling is excluded too");
-        assert!(exclude_on_older_node(&fixture, "key", ids_of_that_release), "rules {rules}");
-    }
 }
 
 #[tokio::test]

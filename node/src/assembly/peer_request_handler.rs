@@ -33,7 +33,7 @@ use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall}
 use crate::cluster::healing::volume::VolumeReportCall;
 use crate::cluster::health::history::HistoryCall;
 use crate::cluster::health::upkeep::UpkeepCall;
-use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
+use crate::cluster::health::{FullHealthCall, Health};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
 use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall};
@@ -136,7 +136,7 @@ impl NodePeerRequestHandler {
             PollProductChangesCall::KIND
             | LocalQueriesCall::KIND
             | AccessViewsCall::KIND
-            | DrawProofCall::KIND => self.remote_cache.handle_call(from, shard, kind, &body).await,
+            | DrawProofCall::KIND => self.remote_cache.handle_call(shard, kind, &body).await,
             NodeReportCall::KIND => NodeReportCall::respond(&coordinator.local_report()),
             CapacityCall::KIND => CapacityCall::respond(&coordinator.local_capacity().await),
             AdvanceReplicaMoveCall::KIND => {
@@ -167,10 +167,6 @@ impl NodePeerRequestHandler {
                 IsLeaderSilentCall::respond(&self.silent_leaders.borrow().contains(&leader))
             }
             CanLeadCall::KIND => CanLeadCall::respond(&self.health.can_lead()),
-            HealthCall::KIND => HealthCall::respond(&HealthReport {
-                extension: Default::default(),
-                ..self.health.own_report()
-            }),
             FullHealthCall::KIND => FullHealthCall::respond(&self.health.own_report()),
             HistoryCall::KIND => {
                 HistoryCall::respond(&self.health.answer_history(&HistoryCall::request(&body)?))
@@ -193,7 +189,7 @@ impl NodePeerRequestHandler {
             RequestLaneStockCall::KIND => self.stock_lanes.handle_call(&body).await,
             AttemptCountsCall::KIND => self.attempt_counts.handle_call(),
             PaymentAnnouncementCall::KIND => self.payment_announcements.handle_call(&body),
-            MemoryShortageCall::KIND => self.memory_room.handle_call(&self.replicas, &body),
+            MemoryShortageCall::KIND => self.memory_room.handle_call(&self.replicas),
             ReplacementHistoryCall::KIND => {
                 let update = ReplacementHistoryCall::request(&body)?;
                 let conflict =
@@ -338,10 +334,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         kind: CallKind,
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
-        // Tests simulate a release without rounds by its state machine version.
-        if !matches!(kind, RefusalRoundCall::KIND | DelegatedRoundCall::KIND)
-            || !Feature::RefusalRounds.is_in(self.config.max_state_machine_version)
-        {
+        if !matches!(kind, RefusalRoundCall::KIND | DelegatedRoundCall::KIND) {
             // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
             return Box::pin(self.handle_other_call(from, shard, kind, body)).await;
         }

@@ -41,8 +41,6 @@ pub(crate) enum ArchiveRequest {
     HasAll(Vec<ArchiveFileId>, Reply<bool>),
     /// Verifies one product's files, or all files if `None`.
     Audit(Option<ProductId>, Reply<Option<DamageReport>>),
-    /// Asks for the replica's active version.
-    StateMachineVersion(Reply<u16>),
 }
 
 /// The files in the manifest that a replica lacks or found damaged.
@@ -70,9 +68,6 @@ impl Archive {
             }
             ArchiveRequest::Audit(product, reply) => {
                 reply.with(&self.audit(replica, product.as_ref()).await.ok_or(PeerRefusal::Stopping)?)
-            }
-            ArchiveRequest::StateMachineVersion(reply) => {
-                reply.with(&replica.stats.active_state_machine_version())
             }
         }
     }
@@ -223,27 +218,6 @@ pub(crate) async fn fetch_file(
     id: ArchiveFileId,
 ) -> Result<Bytes, peer::Error> {
     send_request(peers, node, shard, OrderArchiveCall::body(&ArchiveRequest::Fetch(id))).await
-}
-
-/// Returns whether the shard's leader is known to run the initial state machine version. That version does
-/// not support archives.
-pub(crate) async fn leader_lacks_archive(
-    slot: &ReplicaSlot,
-    own_id: NodeId,
-    peers: &PeerPool,
-    deadline: Instant,
-) -> bool {
-    let leader = *slot.leader.borrow();
-    let Some(leader) = leader else { return false };
-    if leader == own_id {
-        return !slot.stats.has(Feature::Archive);
-    }
-    match OrderArchiveCall::ask(peers, leader, slot.shard, ArchiveRequest::StateMachineVersion, deadline)
-        .await
-    {
-        Ok(version) => !Feature::Archive.is_in(version),
-        Err(error) => matches!(error, peer::Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
-    }
 }
 
 /// Returns the replica's current archive, or `None` if the node is stopping.

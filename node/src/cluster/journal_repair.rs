@@ -43,8 +43,7 @@ pub(crate) enum JournalRequest {
     Fetch(SequenceRange, Reply<FetchResponse>),
     /// Requests the ranges of applied events that the replica lacks.
     Gaps(Reply<Vec<SequenceRange>>),
-    /// Requests the newest ranges of applied events that the replica holds. Releases up to 0.6.0 refuse this request
-    /// and the following ones.
+    /// Requests the newest ranges of applied events that the replica holds.
     Retained(Reply<Vec<SequenceRange>>),
     /// See [`Journal::digest`](crate::storage::event_journal::Journal::digest).
     Digest(SequenceRange, Reply<Option<u32>>),
@@ -121,7 +120,7 @@ pub(crate) async fn note_loss_if_quorum_is_in_doubt(replica: &Replica, peers: &P
     for (&node, answer) in others.iter().zip(answers) {
         match answer {
             Ok(true) => in_doubt.extend([node]),
-            // An older release refuses. A node that cannot be reached has reported, or is no voter any more.
+            // A node without a replica refuses. One that cannot be reached has reported, or is no voter any more.
             Ok(false) | Err(Error::Refused { .. } | Error::Unreachable { .. } | Error::NoAddress { .. }) => {}
             Err(_) => return None,
         }
@@ -133,8 +132,7 @@ pub(crate) async fn note_loss_if_quorum_is_in_doubt(replica: &Replica, peers: &P
     Some(())
 }
 
-/// Returns whether `node` has every event of the shard that this node holds. Also returns true if `node` runs
-/// an older release without a journal, because such a node keeps its events in the replicated state.
+/// Returns whether `node` has every event of the shard that this node holds.
 pub(crate) async fn peer_has_all_local_events(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
     let deadline = Instant::now() + GAPS_TIMEOUT;
     match EventJournalCall::ask(peers, node, replica.shard, JournalRequest::Gaps, deadline).await {
@@ -142,7 +140,7 @@ pub(crate) async fn peer_has_all_local_events(replica: &Replica, peers: &PeerPoo
             let index = replica.event_journal.store.index();
             gaps.iter().all(|gap| index.first_stored(gap).is_none())
         }
-        Err(error) => matches!(error, Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
+        Err(_) => false,
     }
 }
 
@@ -285,10 +283,6 @@ async fn fetch_from(
     let response =
         EventJournalCall::ask(peers, node, replica.shard, request, Instant::now() + FETCH_TIMEOUT).await;
     let response = response.map_err(|error| match error {
-        // A release without a journal will never serve the events.
-        Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. } => {
-            FetchFailure::NotStored { last_applied_sequence: u64::MAX, retention_floor: 0 }
-        }
         Error::Unreachable { .. } | Error::NoAddress { .. } => FetchFailure::Unreachable,
         _ => FetchFailure::Failed,
     })?;

@@ -139,7 +139,7 @@ impl ClusterView {
         let absent_voters = survey.awaited_nodes();
         debug!(%shard, answers = ?survey.answers, ?absent_voters, "surveyed the shard's replicas");
 
-        let vote = survey.vote_to_adopt(self.config.node, replica.log.last_log_id().map(LogPosition::from));
+        let vote = survey.highest_vote();
         let last_entry = survey.last_entry().map(LogId::from);
         let mut doubt = ReplicaInDoubt {
             shard,
@@ -226,11 +226,7 @@ impl ClusterView {
             return timeout_at(deadline, self.local_doubts(policy)).await.ok();
         }
 
-        match DoubtsCall::send(&self.peers, node, ANY_SHARD, &policy, deadline).await {
-            // Releases up to 0.5.0 know no doubt.
-            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => Some(Vec::new()),
-            result => result.ok(),
-        }
+        DoubtsCall::send(&self.peers, node, ANY_SHARD, &policy, deadline).await.ok()
     }
 
     pub(crate) async fn local_doubts(&self, policy: AbsentVoters) -> Vec<ReplicaInDoubt> {

@@ -47,8 +47,8 @@ pub struct LogTimeReport {
 }
 
 impl ClusterView {
-    /// Runs `action` on the leader of each shard. Leaves out the shards whose leader does not respond, or runs 0.5.0 or
-    /// earlier. An advance may then have happened or not.
+    /// Runs `action` on the leader of each shard. Leaves out the shards whose leader does not respond.
+    /// An advance may then have happened or not.
     pub fn log_times(&self, action: LogTimeAction) -> BoxFuture<'_, BTreeMap<ShardId, LogTimeReport>> {
         let ask =
             move |slot| async move { self.ask_leader(slot, action).await.map(|report| (slot.shard, report)) };

@@ -47,7 +47,7 @@ const SLOWDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
 // Checks whether the node is short of memory, and how much room it has.
 call!(pub(crate) MemoryShortageCall = 12: RoomRequest => (bool, u64));
 
-/// Release 0.2.0 sends an empty body instead, and responds to any body only with whether it is short of memory.
+/// Release 0.7.0 gives a shorter response to an empty body.
 #[derive(bincode::Encode, bincode::Decode)]
 pub(crate) struct RoomRequest;
 
@@ -79,14 +79,9 @@ impl MemoryRoom {
     }
 
     /// Handles [`MemoryShortageCall`].
-    pub(crate) fn handle_call(&self, replicas: &Replicas, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    pub(crate) fn handle_call(&self, replicas: &Replicas) -> Result<Bytes, PeerRefusal> {
         let bytes = self.bytes_per_leader(replicas);
-        let is_short = bytes == 0;
-        if MemoryShortageCall::request(body).is_ok() {
-            MemoryShortageCall::respond(&(is_short, bytes))
-        } else {
-            Ok(codec::encode(&is_short).into())
-        }
+        MemoryShortageCall::respond(&(bytes == 0, bytes))
     }
 
     /// Records how many more bytes this node can store, or 0 if it is short of memory.
@@ -301,10 +296,6 @@ impl Notices {
 /// Returns the room that `node` has for this node's commands, or `None` if it does not respond.
 async fn poll_peer_room(peers: &PeerPool, node: NodeId) -> Option<u64> {
     let deadline = Instant::now() + POLL_INTERVAL;
-    let body = MemoryShortageCall::body(&RoomRequest);
-    let response = peers.call(node, 0, MemoryShortageCall::KIND, body, deadline).await;
-    match MemoryShortageCall::response(node, response.clone()) {
-        Ok((_, bytes)) => Some(bytes),
-        Err(_) => codec::decode(&response.ok()?).ok().map(|is_short| if is_short { 0 } else { u64::MAX }),
-    }
+    let (_, bytes) = MemoryShortageCall::send(peers, node, ShardId(0), &RoomRequest, deadline).await.ok()?;
+    Some(bytes)
 }

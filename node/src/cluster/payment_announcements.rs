@@ -30,7 +30,7 @@ pub struct PaymentAnnouncement {
 }
 
 impl PaymentAnnouncement {
-    /// Sends the announcement to every connected node. One of an older release refuses it.
+    /// Sends the announcement to every connected node.
     pub async fn send(&self, peers: &PeerPool) {
         let deadline = Instant::now() + PEER_TIMEOUT;
         let send = |peer| PaymentAnnouncementCall::send(peers, peer, ANY_SHARD, self, deadline);

@@ -124,17 +124,10 @@ impl ReplicaLifecycle {
             // A removed voter may never receive the log entry that removes it, so also check the membership
             // that other nodes report.
             let may_be_removed = !slot.is_serving() || self.cluster_view.may_be_removed(slot.shard);
-            if may_be_removed && !self.may_be_downgraded() && self.confirm_removal(slot.shard).await.is_some()
-            {
+            if may_be_removed && self.confirm_removal(slot.shard).await.is_some() {
                 return;
             }
         }
-    }
-
-    /// Returns whether the node may still be downgraded to a release that cannot read tombstones (the records
-    /// of deleted replicas). While this is true, no replica is deleted.
-    fn may_be_downgraded(&self) -> bool {
-        self.replicas.slots().iter().all(|slot| !slot.stats.has(Feature::ClusterLayout))
     }
 
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node

@@ -25,14 +25,6 @@ async fn record_losses(replica: &Replica, router: &ShardRouter) {
     let shard = replica.shard;
     loop {
         let loss = replica.event_journal.next_unrecorded_loss().await;
-        if !replica.stats.has(Feature::LossNotices) {
-            let version = Feature::LossNotices.version();
-            warn!(%shard, "events may be lost; consumers are told once rules version {version} is active");
-        }
-        while !replica.stats.has(Feature::LossNotices) {
-            sleep(RETRY_INTERVAL).await;
-        }
-
         let op = || ShardOp::Command(Command::RecordLoss(loss), None);
         while !matches!(
             router.request(shard, op(), Instant::now() + COMMIT_TIMEOUT).await,

@@ -123,32 +123,9 @@ impl ReportWriter for NodeReportWriter {
     async fn write_report(
         &self,
         shard: ShardId,
-        mut report: PaymentTaskReport,
+        report: PaymentTaskReport,
     ) -> Result<ReportStatus, ReportError> {
         let orders = self.0.upgrade().ok_or(ReportError::NotProposed)?;
-        // The saga reports it again at each poll, so it is recorded after the upgrade.
-        if let ProviderResult::RefundUnknown(refund) = report.result
-            && !orders.replicas.has(Feature::UnknownRefunds, shard)
-        {
-            report.result = ProviderResult::RefundUnchanged(refund);
-        }
-        if !orders.replicas.has(Feature::OrderMarks, shard) {
-            // Older rules cannot end this sync. The task polls until the upgrade is complete.
-            if matches!(report.result, ProviderResult::PaidInTestMode(_)) {
-                return Ok(ReportStatus::Stale);
-            }
-            report.marks = Default::default();
-        }
-        if !orders.replicas.has(Feature::CardLimits, shard) {
-            report.result = report.result.without_card();
-        }
-        if !orders.replicas.has(Feature::PaymentSync, shard) {
-            if let ProviderResult::PartiallyCaptured(amount) = report.result {
-                let reservation = report.reservation;
-                warn!(%reservation, amount, "a partial capture is recorded as full; run `flashsale order sync` after the upgrade");
-            }
-            report.result = report.result.downgrade_to_initial_state_machine();
-        }
         let deadline = Instant::now() + REPORT_TIMEOUT;
         match orders
             .router

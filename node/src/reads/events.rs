@@ -130,11 +130,9 @@ impl EventReader {
         Ok(sequence)
     }
 
-    /// Waits until the shard has recorded the losses that this node knows of, unless its rules cannot record them.
+    /// Waits until the shard has recorded the losses that this node knows of.
     pub async fn wait_until_losses_are_recorded(&self, shard: ShardId) {
-        if let Some(replica) =
-            self.replicas.get(shard).filter(|replica| replica.stats.has(Feature::LossNotices))
-        {
+        if let Some(replica) = self.replicas.get(shard) {
             replica.while_open(replica.event_journal.wait_until_losses_are_recorded()).await;
         }
     }

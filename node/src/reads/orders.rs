@@ -236,19 +236,6 @@ impl Orders {
 
     /// Returns a generation that includes every change of the archive that completed before the call.
     async fn archive_generation(&self, shard: ShardId, deadline: Instant) -> Result<u64, SubmitError> {
-        // The initial state machine version has no archive, and a leader that runs the previous release
-        // cannot decode the query below. So while this replica is at the initial version, first ask for the
-        // leader's version. If the leader's is newer, wait for this replica to catch up.
-        while !self.replicas.has(Feature::Archive, shard) {
-            let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
-            if archive_calls::leader_lacks_archive(slot, self.config.node, &self.peers, deadline).await {
-                return Ok(0);
-            }
-            if Instant::now() >= deadline {
-                return Err(SubmitError::Unavailable);
-            }
-            sleep(RETRY_INTERVAL).await;
-        }
         match self.router.request(shard, ShardOp::Query(Query::ArchiveGeneration), deadline).await {
             Ok(CommandResult::Done { response: ShardResponse::ArchiveGeneration(generation), .. }) => {
                 Ok(generation)

@@ -42,16 +42,12 @@ impl Orders {
             .await
     }
 
-    /// Fetches a page of a shard's orders from another node. Refuses a search until every member of the shard
-    /// can decode it.
+    /// Fetches a page of a shard's orders from another node.
     pub async fn fetch_remote_orders(
         &self,
         shard: ShardId,
         query: PageQuery<OrderStatus>,
     ) -> Result<ListPage<OrderView>, SubmitError> {
-        if query.filter.search.is_some() && !self.replicas.has(Feature::OrderSearch, shard) {
-            return Err(SubmitError::Unavailable);
-        }
         self.remote_reads
             .read_remote(shard, |reply| RemoteRead::Orders(query, reply), REMOTE_READ_TIMEOUT)
             .await

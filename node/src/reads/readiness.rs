@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use engine::ShardId;
+use engine::{OLDEST_SERVED_VERSION, ShardId};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::types::NodeId;
 use tokio::sync::watch;
@@ -48,7 +48,7 @@ impl Readiness {
             return Some(reason);
         }
 
-        let reason = self.reason.borrow().clone()?;
+        let reason = self.reason.borrow().clone().or_else(|| self.describe_old_rules())?;
         if let Some((peer, dispute)) = peer_registry.disputes().pop_first() {
             return Some(format!("{reason}; {}", eviction::describe(peer, &dispute)));
         }
@@ -79,6 +79,16 @@ impl Readiness {
         Some(format!(
             "this node is catching up, and does not vote in shard {shard} yet; see `flashsale cluster status`"
         ))
+    }
+
+    /// A leader of 0.7.0 keeps older rules for as long as a node is absent.
+    fn describe_old_rules(&self) -> Option<String> {
+        self.cluster_view.replicas.shard_stats().all(|(_, stats)| !stats.can_serve()).then(|| {
+            format!(
+                "no shard has rules version {OLDEST_SERVED_VERSION} yet; if that lasts, start the absent nodes, or \
+                 stop all nodes and start them with this release"
+            )
+        })
     }
 
     /// Under newer rules, the shard's products and gates can get fields that this node cannot decode. Its copies then stop

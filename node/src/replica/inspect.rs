@@ -64,11 +64,6 @@ impl Replicas {
         self.inspect_shard(shard, engine::Shard::snapshot).await
     }
 
-    /// Returns whether this node has seen `shard` activate `feature`.
-    pub(crate) fn has(&self, feature: Feature, shard: ShardId) -> bool {
-        self.slot(shard).is_some_and(|slot| slot.stats.has(feature))
-    }
-
     /// Subscribes to the sequence number of the local replica's newest event.
     pub fn watch_event_sequence(&self, shard: ShardId) -> Option<watch::Receiver<u64>> {
         Some(self.get(shard)?.stats.watch_event_sequence())

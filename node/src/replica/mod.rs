@@ -97,6 +97,8 @@ pub(crate) struct Replica {
     pub(crate) local_read_state: LocalReadState,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
+    /// Whether the replica started with an empty log, and before the shard was initialized.
+    pub(crate) is_first_run: bool,
     /// The state machine version with which a restored shard starts. `Some` only in the replica's first run after the
     /// restore.
     pub(crate) restored_version: Option<u16>,
@@ -198,8 +200,9 @@ impl Replica {
 
         // The restored snapshot stays the newest for long after the first run, so only the log tells that run apart.
         let is_restored = engine.hash_key().is_some() && !engine.is_initialized();
-        let restored_version = (is_restored && log_state.last_log_id <= snapshot_end)
-            .then(|| engine.state_machine_version().max(Feature::Recovery.version()));
+        let is_first_run = !engine.is_initialized() && log_state.last_log_id <= snapshot_end;
+        let restored_version = (is_restored && is_first_run)
+            .then(|| engine.state_machine_version().max(engine::OLDEST_SERVED_VERSION));
 
         let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
@@ -314,6 +317,7 @@ impl Replica {
             access_views: AccessViews::default(),
             local_read_state: LocalReadState::default(),
             tombstone,
+            is_first_run,
             restored_version,
             closed: CancellationToken::new(),
             active_tasks: TaskTracker::new(),

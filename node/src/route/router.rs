@@ -292,28 +292,16 @@ impl ShardRouter {
             // counting from it would shorten the wait.
             let wait_until_ms = times.now.since_boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
             while !route.state_machine_supports(&op) {
-                let is_overdue = times.now.since_boot_ms >= wait_until_ms || Instant::now() >= deadline;
-                if is_overdue || route.leader_cache.peers.is_shut_out() {
-                    // Without a leader, this node may only have missed the upgrade.
-                    if route.leader.borrow().is_none() {
-                        return Err(SubmitError::Unavailable);
-                    }
+                // Without a leader, this node may only have missed the upgrade.
+                let is_settled = route.stats.can_serve() && route.leader.borrow().is_some();
+                if is_settled && times.now.since_boot_ms >= wait_until_ms {
                     return Ok(CommandResult::Refused(Refusal::NotReady));
+                }
+                if Instant::now() >= deadline || route.leader_cache.peers.is_shut_out() {
+                    return Err(SubmitError::Unavailable);
                 }
                 sleep(BACKOFF_MAX).await;
                 times.now = ClockReading::now();
-            }
-
-            if let ShardOp::Command(command, key) = &mut op {
-                let version = route.stats.active_state_machine_version();
-                if matches!(command, Command::Recorded(_))
-                    && version < command.required_state_machine_version()
-                {
-                    *command = command.unrecorded().clone();
-                }
-                if !command.accepts_idempotency_key(version) {
-                    *key = None;
-                }
             }
 
             let mut backoff = BACKOFF_MIN;

@@ -103,10 +103,6 @@ impl ShardRoute {
         op.required_state_machine_version() <= self.stats.active_state_machine_version()
     }
 
-    fn has_lineups(&self) -> bool {
-        self.stats.has(Feature::WaitedAttempts)
-    }
-
     /// Returns the leader, or `None` if it is unknown or its term and clock must first be fetched.
     pub(super) fn cached_target(&self, now: ClockReading) -> Option<SendTarget> {
         if let Some(leader) = self.leader_cache.local_leader(now) {
@@ -189,7 +185,7 @@ impl ShardRoute {
 
         let (reply_to, reply) = ReplyTo::local();
         let is_minimal = false;
-        let build_request = request_builder(target.leader, times, timeout, is_minimal, self.has_lineups());
+        let build_request = request_builder(target.leader, times, timeout, is_minimal);
         if target.is_local {
             handover::send(&self.inbox, (build_request(op), reply_to));
         } else {
@@ -208,8 +204,7 @@ impl ShardRoute {
         times: SendTimes,
         TimeLeft { deadline, duration: timeout }: TimeLeft,
     ) -> Vec<LeaderReply> {
-        let is_minimal = is_minimal && self.stats.has(Feature::MinimalReplies);
-        let build_request = request_builder(target.leader, times, timeout, is_minimal, self.has_lineups());
+        let build_request = request_builder(target.leader, times, timeout, is_minimal);
         let (handles, replies) = ReplyTo::local_batch(ops.len(), deadline + RESPONSE_GRACE);
         let requests = ops.iter().zip(handles).map(|(op, reply_to)| (build_request(op), reply_to));
         if target.is_local {
@@ -253,7 +248,6 @@ fn request_builder<K: KeyScope>(
     SendTimes { receipt, now }: SendTimes,
     timeout: Duration,
     is_minimal: bool,
-    has_lineups: bool,
 ) -> impl Fn(&ShardOp<K>) -> LeaderRequest {
     let leader_now = cached_leader.log_time_at(now);
 
@@ -267,7 +261,7 @@ fn request_builder<K: KeyScope>(
     };
 
     let sent_at = SentAt(log_time_of(receipt.arrived_at_ms));
-    let read_after_ms = if has_lineups { log_time_of(receipt.read_at_ms).since(sent_at.0).0 } else { 0 };
+    let read_after_ms = log_time_of(receipt.read_at_ms).since(sent_at.0).0;
     let read_after_ms = u32::try_from(read_after_ms).unwrap_or(u32::MAX);
     let not_after = leader_now.after(request_ttl(timeout));
 

@@ -35,7 +35,6 @@ struct JournalCluster {
     data_dir: TempDir,
     nodes: BTreeMap<u64, Node>,
     retention: JournalRetention,
-    max_state_machine_version: u16,
 }
 
 async fn free_address() -> String {
@@ -49,7 +48,6 @@ impl JournalCluster {
             data_dir: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
             retention: JournalRetention { max_bytes: SMALL_JOURNAL_BYTES, ..JournalRetention::default() },
-            max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
         };
         configure(&mut cluster);
         for id in 1..=node_count {
@@ -60,7 +58,7 @@ impl JournalCluster {
         }
         wait_until("the state machine is upgraded", async || {
             shard_stats(&cluster.nodes[&1]).active_state_machine_version()
-                == cluster.max_state_machine_version
+                == engine::MAX_STATE_MACHINE_VERSION
         })
         .await;
         cluster.submit(Command::Subscribe(EVENT_FEED_CONSUMER.parse().unwrap())).await;
@@ -72,7 +70,6 @@ impl JournalCluster {
         let config = Config {
             retained_entry_count: 0,
             journal_retention: self.retention,
-            max_state_machine_version: self.max_state_machine_version,
             ..node_config(id, self.addresses.clone(), self.data_dir.path())
         };
         self.nodes.insert(id, Node::start(config, listener, Arc::new(AdmitAllPayments)).await.unwrap());
@@ -331,30 +328,6 @@ async fn new_node_votes_only_once_it_has_every_event() {
     assert!(
         cluster.nodes[&4].events.read_events(SHARD, 0, usize::MAX).await.unwrap() == cluster.events().await
     );
-    cluster.stop().await;
-}
-
-/// Under state machine version 1, events are stored in the outbox, which is part of the snapshot. After an
-/// upgrade, the events must move to the journal.
-#[tokio::test(flavor = "local")]
-async fn snapshot_of_state_machine_v1_imports_its_outbox() {
-    let mut cluster = JournalCluster::start(1, |cluster| cluster.max_state_machine_version = 1).await;
-    put_products(&cluster.nodes[&1], 0..500).await;
-    let events = cluster.events().await;
-    cluster.snapshot_all().await;
-    cluster.stop_node(1).await;
-    // Simulate the data directory of the previous release, which has no journal.
-    std::fs::remove_dir_all(cluster.journal_dir(1)).unwrap();
-    cluster.max_state_machine_version = 2;
-    cluster.start_node(1).await;
-    wait_until("rules 2 are active", async || {
-        shard_stats(&cluster.nodes[&1]).active_state_machine_version() == 2
-    })
-    .await;
-    cluster.snapshot_all().await;
-    cluster.stop_node(1).await;
-    cluster.start_node(1).await;
-    cluster.wait_for_events(1, &events).await;
     cluster.stop().await;
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
-use engine::{Command, CommandResult, Feature, OrderId, ReservationId, SaleTerms, ScopedIdempotencyKey};
+use engine::{Command, CommandResult, OrderId, ReservationId, SaleTerms, ScopedIdempotencyKey};
 use node::replica::shard::leader::payment_admission::AdmitAllPayments;
 use node::replica::shard::request::ShardOp;
 use node::{ClusterChange, Cure, Error, Node, NodeAttributes, Role};
@@ -19,6 +19,8 @@ use tokio::time::Instant;
 
 use crate::cluster::{SHARD, node_config, put_product_command, shard_stats, wait_until};
 
+const NEW: u16 = engine::MAX_STATE_MACHINE_VERSION;
+const OLD: u16 = NEW - 1;
 /// Only in the tests with five nodes. Nodes 1 to 3 hold the shard there.
 const SPARE: u64 = 4;
 const GATEWAY: u64 = 5;
@@ -175,23 +177,23 @@ impl UpgradeCluster {
 }
 
 #[tokio::test(flavor = "local")]
-async fn version_2_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejoin() {
-    let mut cluster = UpgradeCluster::start(3, 1).await;
-    cluster.upgrade_node(2, 2).await;
-    cluster.upgrade_node(1, 2).await;
-    // Node 3 supports only version 1, so version 2 must stay inactive. If version 2 became active, node 3
+async fn new_version_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejoin() {
+    let mut cluster = UpgradeCluster::start(3, OLD).await;
+    cluster.upgrade_node(2, NEW).await;
+    cluster.upgrade_node(1, NEW).await;
+    // Node 3 supports only the old version, so the new one must stay inactive. If it became active, node 3
     // would exit and end this test process.
     wait_until("node 1 leads again and has polled both peers", async || {
         cluster.reserve_unit().await;
-        shard_stats(&cluster.nodes[&1]).agreed_state_machine_version() == 1
+        shard_stats(&cluster.nodes[&1]).agreed_state_machine_version() == OLD
     })
     .await;
-    assert_eq!(cluster.active_state_machine_versions(), [1, 1, 1]);
+    assert_eq!(cluster.active_state_machine_versions(), [OLD; 3]);
 
-    cluster.upgrade_node(3, 2).await;
-    wait_until("version 2 is active on all nodes", async || {
+    cluster.upgrade_node(3, NEW).await;
+    wait_until("the new version is active on all nodes", async || {
         cluster.reserve_unit().await;
-        cluster.active_state_machine_versions() == [2, 2, 2]
+        cluster.active_state_machine_versions() == [NEW; 3]
     })
     .await;
     cluster.reserve_unit().await;
@@ -200,22 +202,24 @@ async fn version_2_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejo
     // An old node exits when it finds the new version in its log.
     cluster.nodes.remove(&2).unwrap().stop().await;
     let stdout = run_older_node(&cluster).await;
-    assert!(stdout.contains("shard 0 requires rules version 2 from "), "{stdout}");
+    assert!(stdout.contains(&format!("shard 0 requires rules version {NEW} from ")), "{stdout}");
     assert!(
-        stdout.contains("this node supports only versions 1 to 1")
+        stdout.contains(&format!("this node supports only versions 1 to {OLD}"))
             && stdout.contains("start this node with a newer flashsale")
     );
 
     // An old node fails to start when it finds the new version in its snapshot.
     let node_3 = cluster.nodes.remove(&3).unwrap();
-    let restarted = start_node(2, 2, &cluster.addresses, cluster.data_dir.path()).await.unwrap();
+    let restarted = start_node(2, NEW, &cluster.addresses, cluster.data_dir.path()).await.unwrap();
     cluster.nodes.insert(2, restarted);
     node_3.backups.take_backup_snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
     node_3.stop().await;
     let error =
-        start_node(3, 1, &cluster.addresses, cluster.data_dir.path()).await.err().unwrap().to_string();
+        start_node(3, OLD, &cluster.addresses, cluster.data_dir.path()).await.err().unwrap().to_string();
     assert!(
-        error.contains("needs rules version 2, but this build supports 1 to 1; upgrade to a newer flashsale"),
+        error.contains(&format!(
+            "needs rules version {NEW}, but this build supports 1 to {OLD}; upgrade to a newer flashsale"
+        )),
         "{error}"
     );
     cluster.reserve_unit().await;
@@ -223,30 +227,27 @@ async fn version_2_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejo
 }
 
 #[tokio::test(flavor = "local")]
-async fn version_waits_for_nodes_without_a_replica_and_replicas_then_refuse_an_older_gateway() {
-    let mut cluster = UpgradeCluster::start(5, 4).await;
-    cluster.await_version(4).await;
+async fn version_waits_for_nodes_without_a_replica_and_an_older_gateway_is_then_not_ready() {
+    let mut cluster = UpgradeCluster::start(5, OLD).await;
+    cluster.await_version(OLD).await;
 
     for node in 1..=3 {
-        cluster.upgrade_node(node, 5).await;
+        cluster.upgrade_node(node, NEW).await;
     }
-    cluster.await_held_back(4, &[SPARE, GATEWAY]).await;
-    cluster.upgrade_node(GATEWAY, 5).await;
-    cluster.await_held_back(4, &[SPARE]).await;
-    cluster.upgrade_node(SPARE, 5).await;
-    cluster.await_version(5).await;
+    cluster.await_held_back(OLD, &[SPARE, GATEWAY]).await;
+    cluster.upgrade_node(GATEWAY, NEW).await;
+    cluster.await_held_back(OLD, &[SPARE]).await;
+    cluster.upgrade_node(SPARE, NEW).await;
+    cluster.await_version(NEW).await;
 
-    // Releases up to 0.6.0 do not compare versions. They become unready only because their polls are refused.
-    cluster.upgrade_node(GATEWAY, 4).await;
-    let gateway = &cluster.nodes[&GATEWAY].remote_cache;
-    wait_until("the gateway's polls are refused", async || {
-        gateway.is_remote_cache_loaded() && !gateway.is_following(SHARD)
+    cluster.upgrade_node(GATEWAY, OLD).await;
+    wait_until("the gateway asks for a newer release", async || {
+        let reason = cluster.nodes[&GATEWAY].readiness.stale_reads_reason();
+        reason.is_some_and(|reason| reason.contains("start this node with a newer flashsale"))
     })
     .await;
-    let reason = cluster.nodes[&GATEWAY].readiness.stale_reads_reason().unwrap();
-    assert!(reason.contains("start this node with a newer flashsale"), "{reason}");
 
-    cluster.upgrade_node(GATEWAY, 5).await;
+    cluster.upgrade_node(GATEWAY, NEW).await;
     wait_until("the gateway is ready", async || {
         let gateway = &cluster.nodes[&GATEWAY];
         gateway.remote_cache.is_following(SHARD) && gateway.readiness.stale_reads_reason().is_none()
@@ -258,14 +259,13 @@ async fn version_waits_for_nodes_without_a_replica_and_replicas_then_refuse_an_o
 #[tokio::test(flavor = "local")]
 async fn cluster_heals_while_a_stopped_gateway_holds_back_the_version_and_then_waits_for_the_evacuated_node()
 {
-    let old_version = Feature::SelfHealing.version();
-    let mut cluster = UpgradeCluster::start(5, old_version).await;
-    cluster.await_version(old_version).await;
+    let mut cluster = UpgradeCluster::start(5, OLD).await;
+    cluster.await_version(OLD).await;
     cluster.nodes.remove(&GATEWAY).unwrap().stop().await;
     for node in 1..=SPARE {
-        cluster.upgrade_node(node, old_version + 1).await;
+        cluster.upgrade_node(node, NEW).await;
     }
-    cluster.await_held_back(old_version, &[GATEWAY]).await;
+    cluster.await_held_back(OLD, &[GATEWAY]).await;
 
     cluster.nodes.remove(&3).unwrap().stop().await;
     let membership = &cluster.nodes[&1].membership;
@@ -280,16 +280,16 @@ async fn cluster_heals_while_a_stopped_gateway_holds_back_the_version_and_then_w
         .await;
     };
     change(ClusterChange::Heal { cure: Cure::Evacuate, node: 3 }).await;
-    cluster.await_held_back(old_version, &[3, GATEWAY]).await;
+    cluster.await_held_back(OLD, &[3, GATEWAY]).await;
 
     change(ClusterChange::Remove { node: GATEWAY }).await;
-    cluster.await_held_back(old_version, &[3]).await;
+    cluster.await_held_back(OLD, &[3]).await;
     change(ClusterChange::Remove { node: 3 }).await;
-    cluster.await_version(old_version + 1).await;
+    cluster.await_version(NEW).await;
     cluster.stop().await;
 }
 
-/// Runs node 2 with version 1 in a child process, asserts that it exits with status 1 and returns its output.
+/// Runs node 2 with the old version in a child process, asserts that it exits with status 1 and returns its output.
 async fn run_older_node(cluster: &UpgradeCluster) -> String {
     let addresses = cluster.addresses.values().cloned().collect::<Vec<_>>().join(" ");
     let mut process = Process::new(std::env::current_exe().unwrap());
@@ -311,6 +311,6 @@ async fn run_older_node_process() {
     let (data_dir, addresses) = value.split_once(' ').unwrap();
     let addresses: NodeAddresses = (1..).zip(addresses.split(' ').map(str::to_owned)).collect();
     tracing_subscriber::fmt().init();
-    let _node = start_node(2, 1, &addresses, Path::new(data_dir)).await.unwrap();
+    let _node = start_node(2, OLD, &addresses, Path::new(data_dir)).await.unwrap();
     wait_until("the node exits this process", async || false).await;
 }

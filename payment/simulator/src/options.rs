@@ -16,7 +16,7 @@ use crate::rate_limit::ApiRateLimits;
 
 pub const DEFAULT_PORT: u16 = 12_111;
 
-/// Simulator options. [`Options::new`] returns the same defaults as `flashsale simulator --strict`.
+/// Simulator options. [`Options::new`] returns the same defaults as `flashsale simulator`.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Listen address. Port 0 selects a free port.
@@ -33,8 +33,6 @@ pub struct Options {
     /// `data_dir` must be listed.
     pub accounts: Vec<Account>,
     pub webhooks: WebhookOptions,
-    /// Whether a POST needs `Content-Type`. Releases up to 0.6.0 accepted one without, and their live check sends none.
-    pub is_strict: bool,
     /// PEM file of CA certificates to trust for HTTPS webhook endpoints, in addition to the system roots.
     pub ca_file: Option<PathBuf>,
     /// Receives a copy of every request from the network, so that a test can have another judge check it.
@@ -76,7 +74,6 @@ impl Options {
             rate_limits: ApiRateLimits::default(),
             accounts: (1..=4).map(Account::numbered).collect(),
             webhooks: WebhookOptions::default(),
-            is_strict: true,
             ca_file: None,
             request_copies: None,
         }

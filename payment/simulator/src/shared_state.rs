@@ -38,7 +38,6 @@ pub(crate) struct SimulatedProvider {
     pub(crate) ledger: Ledger,
     pub(crate) webhook_options: WebhookOptions,
     pub(crate) seed: u64,
-    pub(crate) is_strict: bool,
     pub(crate) request_copies: Option<Sender<Request<Bytes>>>,
     /// Prefix of the URLs that the simulator generates.
     pub(crate) base_url: String,
@@ -59,7 +58,6 @@ impl SimulatedProvider {
             ledger,
             webhook_options: options.webhooks,
             seed: options.seed,
-            is_strict: options.is_strict,
             request_copies: options.request_copies,
             base_url,
             state: Mutex::new(ProviderState {

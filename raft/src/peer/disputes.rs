@@ -1,4 +1,4 @@
-//! Disagreements with peers about data directories. Unlike the rest of the [`PeerRegistry`], they are not stored.
+//! Disagreements with peers about data directories and releases. Unlike the rest of the [`PeerRegistry`], they are not stored.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -8,7 +8,7 @@ use super::PeerRegistry;
 use crate::blocking::lock;
 use crate::types::NodeId;
 
-/// A disagreement with a peer about a data directory. Either node may be the stale one.
+/// A disagreement with a peer. Either node may be the stale one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Dispute {
     /// The peer rejects this node, but is not known to belong to this node's cluster.
@@ -17,6 +17,8 @@ pub enum Dispute {
     PeerChanged,
     /// The peer has no usable data directory, and waits to rejoin.
     PeerApplies,
+    /// The peer runs a release that is too old.
+    PeerOutdated,
 }
 
 #[derive(Default)]
@@ -41,6 +43,10 @@ impl PeerRegistry {
         let mut disputes = lock(&self.dispute_state().by_peer).clone();
         disputes.retain(|node, _| !self.retired_nodes().contains(node));
         disputes
+    }
+
+    pub(crate) fn is_outdated(&self, node: NodeId) -> bool {
+        lock(&self.dispute_state().by_peer).get(&node) == Some(&Dispute::PeerOutdated)
     }
 
     pub(crate) fn set_dispute(&self, node: NodeId, dispute: Option<Dispute>) {

@@ -79,7 +79,7 @@ pub enum EvictionCause {
 }
 
 impl Eviction {
-    /// Returns the eviction that a peer demands. Releases up to 0.5.0 never say that the node may rejoin.
+    /// Returns the eviction that a peer demands.
     pub fn demanded(reason: String, may_rejoin: bool) -> Eviction {
         let cause = if may_rejoin { EvictionCause::RejectedDirectory } else { EvictionCause::RetiredId };
         Eviction { reason, cause }

@@ -40,18 +40,19 @@ pub use instance_registry::{
 pub use options::Options;
 pub use outgoing::{MatchIndex, NetworkFactory, PeerPool, RaftClient, RefusedDialTimes};
 pub use snapshot::{SnapshotSink, SnapshotSource};
-pub use stream::FrameKind;
+pub use stream::{FrameKind, OutdatedPeer};
 pub use tls::{Credentials, Tls};
 pub use traffic_counters::{Direction, ReadCounts, TrafficCounters};
 pub use transport::{Listener, SplitStream, TcpTransport, Transport};
 
 /// Identifies the kind of an application-level RPC (a "call"). The application defines the values,
-/// except for [`CallKind::VOTER_INSTANCES`].
+/// except for the constants here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallKind(pub u8);
 
 impl CallKind {
-    /// Sends a follower the data directory ids of a shard's voters. The transport handles it. It is a call
-    /// because release 0.1.0 refuses an unknown call, but closes the connection at an unknown frame kind.
+    /// Sends a follower the data directory ids of a shard's voters. The transport handles it.
     pub const VOTER_INSTANCES: CallKind = CallKind(255);
+    /// Asks for the newest rules that the node supports. The application responds with a `u16`.
+    pub const SUPPORTED_RULES: CallKind = CallKind(8);
 }

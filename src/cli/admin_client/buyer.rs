@@ -49,8 +49,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Erase { id, force, connection } => {
             // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
             // proxies would log the id.
-            // Older servers reject `force`, so it is sent only if it is set.
-            let body = ErasureBody { buyer_id: id.clone(), force: force.then_some(true) };
+            let body = ErasureBody { buyer_id: id.clone(), force: Some(force) };
             let request = ApiRequest::post("/v1/buyers/erase", body);
             let reply = connection.api_client()?.call(request).await?;
             let json = reply.raw_body.clone();
@@ -82,7 +81,7 @@ async fn warn_of_remaining_orders(id: &str, connection: &ConnectionArgs) {
     if !id.contains('@') {
         return;
     }
-    // Older servers cannot search.
+    // The erasure has succeeded, even if this search fails.
     let orders = order::search(id, connection).await.unwrap_or_default();
     let buyers = BTreeSet::from_iter(orders.iter().map(|it| output::escape_for_terminal(&it.buyer_id)));
     if !buyers.is_empty() {

@@ -49,7 +49,7 @@ pub(super) async fn run(Args { node, strict, within, connection }: Args) -> Resu
                 )));
             }
             Ok((earlier, now)) => {
-                problems = now.problems().into_owned();
+                problems = now.problems.clone();
                 find_obstacle(node, strict, &earlier, &now)
             }
             Err(error @ (Error::NoResponse { .. } | Error::Unavailable { .. })) if !is_last => {

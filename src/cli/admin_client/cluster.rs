@@ -104,15 +104,8 @@ fn check_leaders(status: &ClusterStatus) -> Result<(), Error> {
 }
 
 fn check_problems(status: &ClusterStatus) -> Result<(), Error> {
-    if status.problems.is_none() {
-        output::print_note(format!(
-            "node {} runs an older release, so settings, backups, certificates and rejoins were not checked",
-            status.answered_by
-        ));
-    }
-
-    let problems = status.problems();
-    let codes = problems.iter().filter(|problem| problem.needs_attention()).map(|problem| &*problem.code);
+    let codes =
+        status.problems.iter().filter(|problem| problem.needs_attention()).map(|problem| &*problem.code);
     let codes = Vec::from_iter(BTreeSet::from_iter(codes)).join(", ");
     if codes.is_empty() { Ok(()) } else { Err(Error::NeedsAttention { codes }) }
 }

@@ -252,7 +252,7 @@ pub(super) async fn print_warnings(api: &ApiClient) {
     if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
         let is_lasting =
             |problem: &&ClusterProblem| !PASSING_PROBLEMS.iter().any(|code| problem.code == *code);
-        for problem in status.problems().iter().filter(is_lasting) {
+        for problem in status.problems.iter().filter(is_lasting) {
             output::print_note(output::escape_for_terminal(&problem.to_string()));
         }
     }

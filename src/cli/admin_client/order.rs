@@ -486,21 +486,9 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
     let mut json = reply.body.clone();
     let order = reply.json()?;
 
-    let (refunds, refunds_json) = match list_refunds(&api, id).await {
-        // Older servers cannot list refunds and respond with 405. Then show the order without its refunds.
-        Err(Error::Refused { status: 405, .. }) => None,
-        result => Some(result?),
-    }
-    .unzip();
-    let activity = match api.call(ApiRequest::get(order_path(id, "/activity"))).await {
-        // Older servers record none.
-        Err(Error::Refused { status: 404, .. }) => json!([]),
-        result => result?.body["data"].take(),
-    };
-    let note = match api.call(ApiRequest::get(order_path(id, "/note"))).await {
-        Err(Error::Refused { status: 404, .. }) => Value::Null,
-        result => result?.body["note"].take(),
-    };
+    let (refunds, refunds_json) = list_refunds(&api, id).await?;
+    let activity = api.call(ApiRequest::get(order_path(id, "/activity"))).await?.body["data"].take();
+    let note = api.call(ApiRequest::get(order_path(id, "/note"))).await?.body["note"].take();
 
     if connection_args.json {
         json["note"] = note;
@@ -512,8 +500,7 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
         if let Some(note) = note.as_str() {
             output::print_line(format_args!("\n{}", format_note(note)));
         }
-        let refunds = refunds.map_or("upgrade the nodes to list refunds".to_owned(), format_refunds);
-        output::print_line(format_args!("\n{refunds}"));
+        output::print_line(format_args!("\n{}", format_refunds(refunds)));
         if let Some(entries) = Vec::deserialize(activity).ok().filter(|entries| !entries.is_empty()) {
             output::print_line(format_args!("\n{}", format_activity(entries)));
         }

@@ -79,8 +79,7 @@ pub(super) fn format_status(cluster: ClusterStatus) -> String {
         ));
     }
 
-    sections
-        .extend(cluster.problems().iter().map(|problem| output::escape_for_terminal(&problem.to_string())));
+    sections.extend(cluster.problems.iter().map(|problem| output::escape_for_terminal(&problem.to_string())));
     sections.join("\n\n")
 }
 

@@ -92,7 +92,7 @@ impl Monitor {
 /// Returns what the cluster cannot get over by itself. The detail of a trouble can change while its subject stays.
 fn troubles_in(status: &ClusterStatus) -> Vec<(String, String)> {
     let mut troubles = Vec::new();
-    for problem in status.problems().iter() {
+    for problem in &status.problems {
         match problem.code.known() {
             // The problem's remedy is not for nodes that `up` owns.
             Some(ClusterProblemCode::NoQuorum) => troubles.extend(problem.shards.iter().map(|shard| {

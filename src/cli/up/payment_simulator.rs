@@ -49,7 +49,6 @@ pub(super) async fn start(
         },
         accounts: (1..=ACCOUNT_COUNT).map(Account::numbered).collect(),
         ca_file,
-        is_strict: false,
         ..Options::new(directory.file_path("provider"))
     };
     let running_simulator =

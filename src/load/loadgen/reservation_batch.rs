@@ -210,8 +210,7 @@ fn parse_results(response: &RawResponse, count: usize) -> Vec<AttemptResult<'_>>
     }
 }
 
-/// Checks that every node that responds accepts batches. During a rolling upgrade, older nodes may lack the
-/// endpoint.
+/// Checks that every node that responds accepts batches. A proxy may lack the route.
 pub(crate) async fn check_batch_route(workload: &Workload, nodes: &[NodeEndpoint]) -> Result<(), Error> {
     // The batch has one invalid attempt, so nothing is reserved. It is padded to the size of a full batch, to
     // detect a proxy whose body size limit is too low.

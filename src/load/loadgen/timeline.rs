@@ -279,7 +279,7 @@ mod tests {
             [(0, 1, true), (200, 1, true), (400, 2, false), (600, 2, true)]
         {
             let status = json!({
-                "name": "shop", "answered_by": 2,
+                "name": "shop", "answered_by": 2, "problems": [],
                 "nodes": [{"id": 1, "http": "", "peer": "", "reachable": is_first_reachable}],
                 "shards": [{"id": 0, "leader": leader, "term": leader, "members": [], "replicas": []}],
             });

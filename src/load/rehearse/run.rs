@@ -148,8 +148,7 @@ pub async fn run(args: &Args) -> Result<(), Error> {
 }
 
 /// Prints a note if the product is sold through a waiting queue or a draw, because the test's buyers join
-/// neither. Prints nothing if the cluster cannot say how the product is sold, for example because it runs an
-/// older release or is being upgraded.
+/// neither. Prints nothing if the cluster cannot say how the product is sold.
 async fn warn_if_queue_or_draw(api: &ApiClient, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
@@ -175,11 +174,7 @@ async fn warn_if_queue_or_draw(api: &ApiClient, args: &Args) {
 
 /// Fails if the cluster has sinks, because the test's holds and orders would stay there permanently.
 async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
-    let SinkList { sinks } = match api.call(ApiRequest::get("/v1/sinks")).await {
-        // A release without this route has no sinks.
-        Err(admin_client::Error::Refused { status: 404, .. }) => return Ok(()),
-        reply => reply?.json()?,
-    };
+    let SinkList { sinks } = api.call(ApiRequest::get("/v1/sinks")).await?.json()?;
     let names: Vec<_> = sinks
         .into_iter()
         .filter(|sink| sink.kind != SinkType::Webhook && sink.kind != SinkType::Mail)

@@ -162,12 +162,7 @@ async fn read_all_groups(node: Arc<Node>) -> (Arc<[ProductGroupTotals]>, Duratio
 /// Returns as many titles as a replica tells in time. The list of sales has product names for the others.
 async fn read_titles(node: &Node, shard: ShardId) -> Vec<(GroupId, ProductName)> {
     let mut titles: Vec<(GroupId, ProductName)> = Vec::new();
-    // A node of an earlier release could not decode the query.
-    let stats = node.replicas.shard_stats().nth(usize::from(shard.0));
-    let may_ask =
-        stats.is_some_and(|(_, stats)| Feature::WholeSales.is_in(stats.active_state_machine_version()));
-
-    while may_ask && titles.len().is_multiple_of(SALE_TITLES_PER_PAGE) {
+    while titles.len().is_multiple_of(SALE_TITLES_PER_PAGE) {
         let query = Query::SaleTitles(titles.last().map(|(group, _)| group.clone()));
         match timeout(REPLICA_WAIT_MAX, node.remote_cache.local_query(shard, query)).await {
             Ok(Some(Ok(ShardResponse::SaleTitles(page)))) if !page.is_empty() => titles.extend(page),

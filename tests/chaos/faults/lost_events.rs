@@ -17,7 +17,6 @@ use super::damaged_last_frame::{Damage, copy_dir, damage_log, wait_until_awaited
 use crate::e2e::archive::backdated_sale::{BackdatedSale, files_under};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-const RULES_VARIABLE: &str = "FLASHSALE_INJECTED_RULES";
 const SURVIVORS: [&str; 3] = ["buyer-a", "buyer-c", "buyer-d"];
 
 /// A cluster with one shard that sells "shoe", and the requests that its webhook has received.
@@ -28,7 +27,7 @@ struct Shop {
 
 impl Shop {
     /// Starts the cluster with node 1 as its leader, and sells to A.
-    async fn start(storage_node_count: u64, configure: impl FnOnce(&mut Cluster)) -> Shop {
+    async fn start(storage_node_count: u64) -> Shop {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let webhook_url = Some(format!("http://{}/", listener.local_addr().expect("an address")));
         let (sender, deliveries) = watch::channel(Vec::new());
@@ -45,7 +44,6 @@ impl Shop {
             ..ClusterSettings::light_load()
         };
         let mut cluster = Cluster::prepare(settings);
-        configure(&mut cluster);
         cluster.start_all().await;
         cluster.leader_among(0, &[1]).await;
         cluster.api.put_product(&Product::new("shoe", 1_000)).await;
@@ -179,7 +177,7 @@ fn buyers(page: &Value) -> Vec<&str> {
 #[tokio::test]
 async fn sole_voter_replaces_the_events_of_a_lost_order_and_tells_their_readers() {
     for is_journaled in [true, false] {
-        let mut shop = Shop::start(1, |_| {}).await;
+        let mut shop = Shop::start(1).await;
         let after_a = shop.wait_for_feed(1, &["buyer-a"]).await;
         let journal_before_b = shop.cluster.file_path("journal-before-b");
         copy_dir(&shop.journal_dir(1), &journal_before_b);
@@ -207,24 +205,8 @@ async fn sole_voter_replaces_the_events_of_a_lost_order_and_tells_their_readers(
 }
 
 #[tokio::test]
-async fn older_rules_repair_the_feed_at_once_and_tell_consumers_after_the_upgrade() {
-    let mut shop = Shop::start(1, |cluster| cluster.node(1).set_env(RULES_VARIABLE, 6)).await;
-    let after_b = shop.sell_to_b(&[1]).await;
-    shop.kill_and_lose_b(&[1]);
-    shop.cluster.start_and_wait(&[1]).await;
-    shop.sell_to_c_and_d(1).await;
-    shop.wait_for_feed(1, &SURVIVORS).await;
-
-    assert!(shop.cluster.stop(1).await.success());
-    shop.cluster.node(1).remove_env(RULES_VARIABLE);
-    shop.cluster.start_and_wait(&[1]).await;
-    shop.wait_until_webhook_is_told().await;
-    shop.assert_is_told(1, &after_b).await;
-}
-
-#[tokio::test]
 async fn replicas_serve_one_feed_after_an_accepted_loss() {
-    let mut shop = Shop::start(3, |_| {}).await;
+    let mut shop = Shop::start(3).await;
     let after_b = shop.sell_to_b_and_accept_its_loss().await;
     shop.sell_to_c_and_d(3).await;
     shop.wait_until_webhook_is_told().await;
@@ -240,18 +222,17 @@ async fn replicas_serve_one_feed_after_an_accepted_loss() {
 }
 
 #[tokio::test]
-async fn audit_finds_a_journal_that_has_kept_lost_events() {
-    let mut shop = Shop::start(3, |cluster| cluster.node(3).set_env(RULES_VARIABLE, 6)).await;
-    shop.sell_to_b_and_accept_its_loss().await;
-    shop.sell_to_c_and_d(3).await;
-    shop.wait_until_journaled(2, "buyer-d").await;
+async fn audit_finds_a_journal_with_other_events() {
+    let (mut shop, other_shop) = tokio::join!(Shop::start(3), Shop::start(1));
+    tokio::join!(shop.sell_to_b(&NODE_IDS), other_shop.sell_to_b(&[1]));
 
-    // Release 0.6.0 left such a journal.
-    shop.restart_with_journal_of_node_1(2).await;
+    assert!(shop.cluster.stop(2).await.success());
+    shop.replace_journal(2, &other_shop.journal_dir(1));
+    shop.cluster.start_and_wait(&[2]).await;
     let audit = shop.cluster.run_cli(&[3], "audit --json").await;
     let report: Value = serde_json::from_str(&audit.stdout).expect("JSON");
     assert!(
-        report["violations"].to_string().contains("the journals of nodes [2] and [3] differ"),
+        report["violations"].to_string().contains("the journals of nodes [1, 3] and [2] differ"),
         "{report}"
     );
     assert_eq!((audit.status, &report["ok"]), (1, &json!(false)));
@@ -259,7 +240,7 @@ async fn audit_finds_a_journal_that_has_kept_lost_events() {
 
 #[tokio::test]
 async fn quorum_that_dropped_the_same_frame_tells_consumers() {
-    let mut shop = Shop::start(3, |_| {}).await;
+    let mut shop = Shop::start(3).await;
     let after_b = shop.sell_to_b(&NODE_IDS).await;
     shop.kill_and_lose_b(&NODE_IDS);
 
@@ -274,7 +255,7 @@ async fn quorum_that_dropped_the_same_frame_tells_consumers() {
 
 #[tokio::test]
 async fn torn_write_on_one_replica_tells_consumers_nothing() {
-    let mut shop = Shop::start(3, |_| {}).await;
+    let mut shop = Shop::start(3).await;
     let after_b = shop.sell_to_b(&[2]).await;
     shop.kill_and_lose_b(&[2]);
 

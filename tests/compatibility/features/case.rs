@@ -2,10 +2,7 @@
 
 use std::cell::Cell;
 
-use cluster::{
-    ApiRequest, ApiResponse, Cluster, LedgerIntent, PaymentProviderSimulator, ProviderApi, TestCard,
-    wait_until_some,
-};
+use cluster::{ApiRequest, ApiResponse, Cluster, wait_until_some};
 use engine::Feature;
 use serde_json::{Value, json};
 
@@ -18,27 +15,16 @@ pub(super) const EMPTY: Value = Value::Null;
 /// One run of a case. It has its own group, with the products `a` and `b`.
 pub(super) struct Case<'a> {
     pub(super) cluster: &'a Cluster,
-    provider: &'a PaymentProviderSimulator,
     pub(super) group: String,
     pub(super) is_active: bool,
     key_count: Cell<u32>,
 }
 
 impl<'a> Case<'a> {
-    pub(super) fn name(feature: Feature, is_active: bool) -> String {
-        format!("{feature:?}-{}", if is_active { "after" } else { "before" }).to_lowercase()
-    }
-
-    pub(super) async fn start(
-        cluster: &'a Cluster,
-        provider: &'a PaymentProviderSimulator,
-        feature: Feature,
-        is_active: bool,
-    ) -> Case<'a> {
+    pub(super) async fn start(cluster: &'a Cluster, feature: Feature, is_active: bool) -> Case<'a> {
         let case = Case {
             cluster,
-            provider,
-            group: Case::name(feature, is_active),
+            group: format!("{feature:?}-{}", if is_active { "after" } else { "before" }).to_lowercase(),
             is_active,
             key_count: Cell::new(0),
         };
@@ -85,13 +71,6 @@ impl<'a> Case<'a> {
         assert_eq!(*actual, pair[usize::from(self.is_active)], "{}", self.group);
     }
 
-    pub(super) async fn await_field(&self, line: &str, pointer: &str, expected: Value) -> Value {
-        wait_until_some(&format!("{}: {pointer} of {line} is {expected}", self.group), TIMEOUT, async || {
-            Some(self.call(line, EMPTY).await.body).filter(|body| body.pointer(pointer) == Some(&expected))
-        })
-        .await
-    }
-
     pub(super) async fn put_product(&self, name: &str, fields: Value) -> Value {
         let mut body = json!({
             "name": "Cap", "price": {"amount": 1190, "currency": "eur"}, "stock": 9, "max_per_buyer": 2,
@@ -101,14 +80,6 @@ impl<'a> Case<'a> {
             body[field] = value.clone();
         }
         self.ok(&format!("PUT products/~.{name}"), body).await
-    }
-
-    pub(super) async fn make_free(&self, name: &str) {
-        self.put_product(name, json!({"payment": "none", "price": {"amount": 0, "currency": "eur"}})).await;
-    }
-
-    pub(super) async fn open_queue(&self, opens_at: Option<&str>) {
-        self.ok("PUT groups/~/access", json!({"mode": "queue", "max_active": 1, "opens_at": opens_at})).await;
     }
 
     /// Reserves a unit of `a`, and returns the reservation's path.
@@ -127,48 +98,6 @@ impl<'a> Case<'a> {
         let payment = json!({"payment_reference": "~", "amount": amount, "currency": "eur"});
         order_path(&self.ok(&format!("POST {hold}/confirm"), payment).await)
     }
-
-    /// Orders a unit of `a`, which must need no payment, and returns the order's path.
-    pub(super) async fn unpaid_order(&self, buyer: &str) -> String {
-        order_path(&self.ok(&format!("POST products/~.a/purchases {buyer}"), json!({"quantity": 1})).await)
-    }
-
-    pub(super) async fn start_payment(&self, hold: &str, buyer: &str) {
-        self.ok(
-            &format!("POST {hold}/payment {buyer}"),
-            json!({"payment_method": TestCard::GOOD.payment_method}),
-        )
-        .await;
-    }
-
-    /// Pays by card, and returns the order's path and its payment.
-    pub(super) async fn pay(&self, hold: &str, buyer: &str) -> (String, LedgerIntent) {
-        self.start_payment(hold, buyer).await;
-        let path = order_path(&self.await_field(&format!("GET {hold}"), "/status", json!("paid")).await);
-        let order = self.await_field(&format!("GET {path}"), "/capture", json!("captured")).await;
-        (path, self.provider.intent(json_str(&order["payment_id"])))
-    }
-
-    pub(super) async fn buy_by_card(&self) -> (String, LedgerIntent) {
-        self.put_product("a", json!({"payment": "provider"})).await;
-        self.pay(&self.hold("ann", EMPTY).await, "ann").await
-    }
-
-    pub(super) async fn provider_metadata(&self, intent: &LedgerIntent) -> Value {
-        let path = format!("/v1/payment_intents/{}", intent.id);
-        ProviderApi::new(self.cluster).get(&intent.secret_key(), &path).await.assert_ok().body["metadata"]
-            .take()
-    }
-
-    /// Sends a request with the token that the configuration has for this case.
-    pub(super) async fn call_with_own_token(&self, line: &str) -> ApiResponse {
-        let token = format!("token-of-{}", self.group).leak();
-        self.cluster.api.call(1, &self.request(line, EMPTY).bearer_token(token)).await
-    }
-}
-
-pub(super) fn cart() -> Value {
-    json!({"lines": [{"product_id": "~.a", "quantity": 1}, {"product_id": "~.b", "quantity": 1}]})
 }
 
 fn order_path(reservation: &Value) -> String {

@@ -2,7 +2,6 @@
 //! because of the API key.
 
 use cluster::{ApiRequest, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator, wait_until};
-use engine::Feature;
 use serde_json::json;
 
 use crate::e2e::payments::client::PAYMENT_WAIT_TIMEOUT;
@@ -10,7 +9,6 @@ use crate::e2e::payments::shared_cluster::{ChangeDetection, PaidOrder, TestShop,
 
 /// The first refund gets a 500, and is made when the test asks for that.
 const LATE_REFUND: &str = "[[fault]]\nkind = \"error_late\"\nstep = \"refund\"\nnth = 1\nseconds = 86400\n";
-const RULES_VARIABLE: &str = "FLASHSALE_INJECTED_RULES";
 
 /// Returns the id of a new refund of a quarter of the order.
 async fn refund_a_quarter(shop: &TestShop, order: &PaidOrder) -> String {
@@ -34,19 +32,15 @@ async fn wait_for_metric(cluster: &Cluster, name: &str, label: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn late_partial_refund_is_paid_once_despite_an_upgrade_and_a_failover() {
+async fn late_partial_refund_is_paid_once_despite_a_failover() {
     let mut cluster = Cluster::prepare(ClusterSettings::with_payment_provider());
     let provider = PaymentProviderSimulator::start(&cluster, LATE_REFUND).await;
-    cluster.node(3).set_env(RULES_VARIABLE, Feature::UnknownRefunds.version() - 1);
     cluster.start_all().await;
     let mut shop = TestShop::new(cluster, provider);
     let order = shop.buy("shoe", 1).await;
 
     let path = format!("/v1/refunds/{}", refund_a_quarter(&shop, &order).await);
     wait_for_metric(&shop.cluster, "flashsale_payment_troubles_total", "").await;
-    shop.cluster.stop(3).await;
-    shop.cluster.node(3).set_env(RULES_VARIABLE, Feature::UnknownRefunds.version());
-    shop.cluster.start_and_wait(&[3]).await;
     shop.wait_for(&path, json!({"status": "pending", "outcome_unknown": true})).await;
     assert_eq!(shop.alarms().await, ["refund_unknown"]);
     wait_for_metric(&shop.cluster, "flashsale_payment_alarms", "refund_unknown").await;

@@ -201,7 +201,7 @@ export class Batcher {
             for (const waiter of batch) if (!waiter.signal.aborted) this.#queue.add(waiter);
         } else {
             // Nothing was executed, and the single route gives each attempt its own result. A 400 or 401 is
-            // about this request only. Other statuses, such as the 405 of an older node, are about the route.
+            // about this request only. Other statuses, such as a proxy's 405, are about the route.
             if (status !== 400 && status !== 401) this.#pausedUntil = performance.now() + PAUSE_MS;
             for (const waiter of batch) waiter.resolve(undefined);
         }

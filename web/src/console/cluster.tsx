@@ -14,10 +14,12 @@ import { count, exactTime, label } from "../shared/format";
 import { AuditSection, nodeNames } from "./audit";
 import { FindingNotices } from "./health/banner";
 import { LeaderChanges } from "./health/leader-changes";
-import { LAGGING_ENTRIES } from "./health/older-nodes";
 import { useHealth } from "./health/poll";
-import { abbreviate, findingsOf, findMinorProblems, hasLeader, salesOn } from "./health/problem";
+import { abbreviate, findMinorProblems, hasLeader, salesOn } from "./health/problem";
 import { client, Loaded, PageHeader, Section, Table, useLoad } from "./kit";
+
+/** The threshold of the alert in deploy/prometheus/alerts.yml. */
+const LAGGING_ENTRIES = 1000;
 
 const POLL = { pollMs: 2000 };
 /** The threshold of the alert in deploy/prometheus/alerts.yml. */
@@ -71,7 +73,7 @@ export function ClusterPage(): JSX.Element {
 function assess(status: ClusterStatus): { tone: Tone; name: string } {
     if (!status.shards.every(hasLeader)) return { tone: "info", name: "Electing a leader" };
 
-    const findings = findingsOf(status);
+    const findings = status.problems;
     if (findings.some(({ code }) => code === "wrong_log_time"))
         return { tone: "warning", name: "Wrong time" };
     if (status.change) return { tone: "info", name: "Moving replicas" };

@@ -4,7 +4,6 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Field } from "../shared/controls";
 import { count, isolate } from "../shared/format";
-import { linesOf } from "./basket";
 import type { Buyer } from "./buyer";
 import { setTestIdentity, signOut } from "./identity";
 import { t } from "./messages";
@@ -84,7 +83,7 @@ export function History({ buyer, shownId }: { buyer: Buyer; shownId?: string }):
                 ))}
                 {buyer.orders.map((order) => (
                     <li key={order.id}>
-                        {linesOf(order)
+                        {order.lines
                             .map((line) => `${count(line.quantity)} × ${name(line.product_id)}`)
                             .join(", ")}
                         <span class="muted">

@@ -72,9 +72,3 @@ export const basket = {
 };
 
 type Purchase = Pick<Reservation, "amount" | "quantity" | "product_id" | "charges">;
-
-/** Returns the lines of a reservation or an order. A node of an earlier release sends none. */
-export function linesOf<T extends Purchase & Pick<Reservation, "lines">>(purchase: T): T["lines"] {
-    const subtotal = (purchase.charges ?? []).reduce((rest, charge) => rest - charge.amount, purchase.amount);
-    return (purchase as Partial<T>).lines ?? [{ ...purchase, unit_amount: subtotal / purchase.quantity }];
-}

@@ -12,7 +12,7 @@ import {
     type Reservation,
     type WaitlistEntry,
 } from "@flashsale/client";
-import { allowance, linesOf } from "./basket";
+import { allowance } from "./basket";
 import { solveCaptcha } from "./captcha";
 import { now, until } from "./clock";
 import { hasCode, optional } from "./errors";
@@ -162,7 +162,7 @@ export class BuyerState {
         const unlisted = this.newestFirst.filter(
             ({ order_id }) => order_id && !this.orders.some(({ id }) => id === order_id),
         );
-        const bought = [...this.orders, ...unlisted].flatMap((it) => linesOf<Order | Reservation>(it));
+        const bought = [...this.orders, ...unlisted].flatMap((it): Reservation["lines"] => it.lines);
         return allowance(item, [...other, ...bought]);
     }
 
@@ -306,7 +306,7 @@ export class BuyerState {
         );
         const shown = [this.reservation, ...ended, ...current, ...(orders?.data ?? [])];
         await this.readArchived(
-            shown.flatMap((it) => (it ? linesOf(it).map((line) => line.product_id) : [])),
+            shown.flatMap((it) => (it ? it.lines.map((line) => line.product_id) : [])),
         );
         if (version !== this.version) return;
 

@@ -10,7 +10,7 @@ import {
     type Reservation,
 } from "@flashsale/client";
 import { isolate } from "../shared/format";
-import { basket, linesOf } from "./basket";
+import { basket } from "./basket";
 import { BuyerState, isActive, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
 import { now } from "./clock";
 import { explain, hasCode, optional } from "./errors";
@@ -21,7 +21,7 @@ import { notify } from "./updates";
 
 /** A cart cannot be edited, so a buyer who wants to change it starts from its lines. */
 function refillBasket(reservation: Reservation): void {
-    const lines = linesOf(reservation);
+    const { lines } = reservation;
     if (lines.length > 1) basket.replace(lines);
 }
 

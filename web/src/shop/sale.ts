@@ -40,11 +40,6 @@ export const POLL = { maxRetries: 0, timeout: 8000 };
 const LIVE_POLL_MS = 2000;
 const CACHE_AGE_MS_MAX = 1400;
 
-/** During a rolling upgrade, an older node may answer, which knows no settings. */
-function settings(page: Partial<Shop> | null): Shop["sale"] | undefined {
-    return page?.sale;
-}
-
 function applySettings(page: Shop | FrontPage): void {
     setProfile(page.shop);
     setMessages(page);
@@ -96,7 +91,7 @@ class Sale {
     }
 
     get settings(): Shop["sale"] | undefined {
-        return settings(this.page);
+        return this.page?.sale;
     }
 
     get allowsCarts(): boolean {
@@ -228,14 +223,9 @@ class Sale {
                 .map(({ id, revision }) => `${id} ${revision}`)
                 .sort()
                 .join();
-        const [page = known, queue, draw] = await Promise.all([
-            revisions(known) === revisions(stock) && settings(known)?.revision === stock.sale_revision
-                ? known
-                : this.refetch.run(() => client.shop.retrieve(group)),
-            // A node of an earlier release does not include these.
-            stock.queue ?? (stock.mode === "queue" ? client.queue.status(group) : null),
-            stock.draw ?? (stock.mode === "draw" ? optional(client.draws.retrieve(group)) : null),
-        ]);
+        const isCurrent = revisions(known) === revisions(stock) && known.sale.revision === stock.sale_revision;
+        const page = isCurrent ? known : ((await this.refetch.run(() => client.shop.retrieve(group))) ?? known);
+        const { queue = null, draw = null } = stock;
         const { products: unlocked = [], stock: unlockedStock = [] } = code.check ?? {};
         if (page !== this.page || code.check !== this.shownCheck) {
             this.shownCheck = code.check;

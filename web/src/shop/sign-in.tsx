@@ -33,16 +33,9 @@ function explainVerify(error: unknown): string | null {
     return hasCode(error, "not_found") ? t("sign_in.ended") : explain(error);
 }
 
-async function requestMail(email: string): Promise<Started> {
-    const body = { email, group: sale.group };
-    const withChoice = { ...body, state: choiceState() };
-    try {
-        return await client.signIn.start(withChoice);
-    } catch (error) {
-        // A node of an earlier release refuses `state`.
-        if (!hasCode(error, "invalid_request") || !String(error).includes("state")) throw error;
-        return client.signIn.start(body);
-    }
+function requestMail(email: string): Promise<Started> {
+    const body = { email, group: sale.group, state: choiceState() };
+    return client.signIn.start(body);
 }
 
 async function verify(sign_in_id: string, code: string): Promise<void> {

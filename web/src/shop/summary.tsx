@@ -5,7 +5,6 @@ import type { JSX } from "preact";
 import { Badge } from "../shared/controls";
 import { count, dateTime, money } from "../shared/format";
 import { isUnpaid, refundedUnits, unlistedTax } from "../shared/order";
-import { linesOf } from "./basket";
 import { pendingCharges } from "./charges";
 import { Gallery } from "./gallery";
 import { LinkedText } from "./linked-text";
@@ -161,7 +160,7 @@ function taxName(key: "charge.tax_included" | "charge.tax_added", rate: number):
 
 /** Says how many units of a line the buyer no longer gets. */
 function refundNote(order: PlacedOrder, productId: string): string | undefined {
-    const line = linesOf(order).find(({ product_id }) => product_id === productId);
+    const line = order.lines.find(({ product_id }) => product_id === productId);
     if (!line) return undefined;
     const units = refundedUnits(order, line);
     const isCancelled = isUnpaid(order) || line.unit_amount === 0 || order.status === "confirmed";
@@ -216,7 +215,7 @@ export function Order({ purchase, order, isPaid }: PurchaseProps): JSX.Element {
                 <h1>{t("order.title")}</h1>
                 <p class="amount number">{money(amount, currency)}</p>
             </div>
-            {linesOf(purchase).map(({ product_id, quantity, unit_amount }) => {
+            {purchase.lines.map(({ product_id, quantity, unit_amount }) => {
                 const item = sale.reserved(product_id);
                 const note = order && refundNote(order, product_id);
                 return (

@@ -17,7 +17,6 @@ export function Thumbnail({ url }: { url: string | undefined }): JSX.Element {
     }, []);
     if (!wasSeen) return <span class="thumbnail" ref={frame} />;
 
-    // A node of an earlier release serves only the photo.
     const photo = <Picture class="thumbnail" url={url} fallback={<Bag class="thumbnail" />} />;
     const smallUrl = url?.startsWith("/assets/") ? url.replace("/assets/", "/assets/small-") : null;
     return <Picture class="thumbnail" url={smallUrl} fallback={photo} />;

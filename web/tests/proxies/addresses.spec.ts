@@ -69,7 +69,7 @@ test.afterEach(async () => {
     await servers.stop();
 });
 
-for (const release of [undefined, ...RELEASES.slice(1)])
+for (const release of [undefined, ...RELEASES])
     test(`the check shows a visitor's address with the configuration of ${release?.version ?? "today"}`, async () => {
         const visitor = visitorAt(await startGate({}, release), "127.0.0.7");
         visitor.agent = new http.Agent({ localAddress: "127.0.0.7" });
@@ -101,20 +101,5 @@ test.describe("with nodes in another zone", () => {
 
         const { body } = await visitorAt(gate, "198.51.100.7").send(CHECK);
         expect(JSON.parse(body)).toMatchObject({ address: WORKERS_ADDRESS, source: "wrong_secret" });
-    });
-
-    test("the Worker of 0.5.0 still admits visitors, and the node warns that they share an address", async () => {
-        const release = RELEASES.find(({ version }) => version === "0.5.0");
-        const gate = await startGate({ nodes: [await startOtherZone()] }, release);
-        await visitorAt(gate, "198.51.100.200").enter("/");
-
-        for (let number = 0; number < 40; number++) {
-            const visitor = visitorAt(gate, `198.51.100.${number}`);
-            await visitor.send("/_flashsale/wait");
-            await visitor.send("/_flashsale/wait?cookie=set");
-        }
-        await expect
-            .poll(() => servers.flashsale("cluster", "status"))
-            .toContain(`counts as ${WORKERS_ADDRESS}`);
     });
 });

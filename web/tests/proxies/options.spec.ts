@@ -80,8 +80,7 @@ function testConfiguration(release?: Release): void {
             resetGate(shop);
             close();
 
-            const isRelayed = release?.relaysPreflights ?? true;
-            expect((await sendPreflight(shop, CHECKOUT)).status).toBe(isRelayed ? 204 : 429);
+            expect((await sendPreflight(shop, CHECKOUT)).status).toBe(204);
             const stranger = await sendPreflight(shop, CHECKOUT, { Origin: "https://other.example" });
             expect(stranger.status).toBe(429);
             expect(stranger.headers["access-control-allow-origin"]).toBeUndefined();
@@ -108,7 +107,6 @@ function testConfiguration(release?: Release): void {
     });
 
     test("a preflight reaches a site that has room, as a guest", async () => {
-        test.skip(release?.version === "0.4.0", "it may not forward the headers that identify a guest");
         resetGate(shop);
         expect((await sendPreflight(shop, "/api")).status).toBe(200);
         expect(servers.siteRequests).toEqual(["/api"]);

@@ -4,14 +4,9 @@ import { execFileSync } from "node:child_process";
 import { Environment } from "minijinja-js";
 import type { Gate } from "./proxies";
 
-export type Release = { version: string; commit: string; relaysPreflights: boolean };
+export type Release = { version: string; commit: string };
 
-export const RELEASES: Release[] = [
-    { version: "0.4.0", commit: "0e699cee", relaysPreflights: false },
-    { version: "0.5.0", commit: "a1abcd26", relaysPreflights: false },
-    { version: "0.6.0", commit: "5937b501", relaysPreflights: true },
-    { version: "0.7.0", commit: "12d7e4cb", relaysPreflights: true },
-];
+export const RELEASES: Release[] = [{ version: "0.7.0", commit: "12d7e4cb" }];
 
 const TEMPLATES: Record<string, string> = {
     nginx: "nginx.conf.jinja",

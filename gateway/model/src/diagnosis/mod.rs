@@ -1,7 +1,6 @@
 //! Finds the problems in the status of a cluster.
 //!
-//! The responding node does this, and clients show its list. It is in this crate because the command line must still
-//! judge the status of an older node, which has no list.
+//! The responding node does this, and clients show its list.
 
 mod nodes;
 mod shards;
@@ -25,16 +24,8 @@ pub fn diagnose(cluster: &ClusterStatus, now: SystemTime) -> Vec<ClusterProblem>
 }
 
 impl ClusterStatus {
-    /// Returns the node's list of problems. If it is too old to send one, judges the rest of its status.
-    pub fn problems(&self) -> Cow<'_, [ClusterProblem]> {
-        match &self.problems {
-            Some(problems) => Cow::Borrowed(problems),
-            None => Cow::Owned(diagnose(self, SystemTime::now())),
-        }
-    }
-
     pub fn find_problem(&self, code: ClusterProblemCode) -> Option<ClusterProblem> {
-        self.problems().iter().find(|problem| problem.code == code).cloned()
+        self.problems.iter().find(|problem| problem.code == code).cloned()
     }
 
     /// Returns the IDs of the shards without a reachable quorum.

@@ -43,7 +43,6 @@ pub struct SignInTokens(Arc<TokenState>);
 struct TokenState {
     key: OnceLock<hmac::Key>,
     revoked_until_ms: AtomicU64,
-    folds_country_domains: AtomicBool,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -71,16 +70,6 @@ impl SignInTokens {
 
     pub fn has_key(&self) -> bool {
         self.0.key.get().is_some()
-    }
-
-    /// Call this once every node folds the tags of country domains. An older token for such an address must then be
-    /// replaced, because a sign-in or a list may give its buyer another id.
-    pub fn fold_country_domains(&self) {
-        self.0.folds_country_domains.store(true, Ordering::Relaxed);
-    }
-
-    fn is_outdated_by_folding(&self, id: &str) -> bool {
-        is_former_id(id) && self.0.folds_country_domains.load(Ordering::Relaxed)
     }
 
     pub(crate) fn revoke_until(&self, time: UnixMillis) {
@@ -114,7 +103,7 @@ impl SignInTokens {
             Some(claims) if claims.at <= self.revoked_until().0 => {
                 "the shop has signed all buyers out; sign in again"
             }
-            Some(claims) if !claims.kept && self.is_outdated_by_folding(claims.sub) => {
+            Some(claims) if !claims.kept && is_former_id(claims.sub) => {
                 "the token is from before an upgrade; sign in again"
             }
             Some(claims) => return BuyerId::new(claims.sub).map_err(|_| Problem::internal()),
@@ -182,8 +171,6 @@ mod tests {
             format!("{signed}.{}", URL_SAFE_NO_PAD.encode(mac))
         };
         let works = |token: &str| tokens.verify(token.as_bytes(), UnixMillis(2)).is_ok();
-        assert!(works(&released("ann+x@hotmail.de")));
-        tokens.fold_country_domains();
         assert!(!works(&released("ann+x@hotmail.de")));
         assert!(works(&released("ann@hotmail.de")) && works(&released("ann+x@example.org")));
         let kept = BuyerId::new("email:ann+x@hotmail.de").expect("an id");

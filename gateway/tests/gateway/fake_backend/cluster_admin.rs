@@ -83,7 +83,7 @@ impl ClusterAdmin for FakeBackend {
             rules: None,
             backups: None,
             differing_settings: Vec::new(),
-            problems: Some(Vec::new()),
+            problems: Vec::new(),
         }
     }
 

@@ -63,8 +63,6 @@ struct BackendState {
     /// command with the same key that arrived before that time fails as unavailable.
     refused_at: BTreeMap<String, u64>,
     last_date_us: u64,
-    /// Whether the node has just started, and reports the first rules until it has reached a leader.
-    are_rules_unknown: bool,
     command_queue_delay: Duration,
     payment_provider: FakePaymentProvider,
     /// State for the tests of queues, waitlists and draws.
@@ -102,10 +100,6 @@ impl FakeBackend {
             let upgrade = Command::UpgradeStateMachine(UpgradeStateMachine { version });
             self.apply(ShardId(shard), vec![Proposal::new(upgrade)]);
         }
-    }
-
-    pub(crate) fn forget_rules(&self) {
-        self.state().are_rules_unknown = true;
     }
 
     /// Returns the date of the last submitted command.

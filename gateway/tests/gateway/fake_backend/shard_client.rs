@@ -118,8 +118,7 @@ impl ShardClient for FakeBackend {
     }
 
     fn state_machine_version(&self, shard: ShardId) -> u16 {
-        let state = self.state();
-        if state.are_rules_unknown { 1 } else { state.shards[usize::from(shard.0)].state_machine_version() }
+        self.state().shards[usize::from(shard.0)].state_machine_version()
     }
 
     async fn revocations(&self, _: Instant) -> Option<Vec<engine::operator::Revocation>> {
@@ -136,7 +135,6 @@ impl ShardClient for FakeBackend {
         _deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         self.state().access.leader_query_count += 1;
-        self.state().are_rules_unknown = false;
         let injected_result = self.inject_next_fault().await?;
         Ok(injected_result.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
     }

@@ -24,7 +24,7 @@ use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::health::history::{HistoryCall, NodeHistory};
 use crate::cluster::health::{
-    DiskHealth, DiskProblem, FullHealthCall, HealthCall, HealthExtension, HealthReport, LinkHealth,
+    DiskHealth, DiskProblem, FullHealthCall, HealthExtension, HealthReport, LinkHealth,
 };
 use crate::cluster::log_doubt::LogPosition;
 use crate::cluster::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
@@ -167,7 +167,6 @@ pub(super) fn samples() -> Vec<FrameSample> {
         call::<StateHashesCall>("call: hashes", vec![90_001_u64, 90_000, 89_984]),
         FrameSample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
         empty_call::<StoppingCall>("call: stopping"),
-        empty_call::<HealthCall>("call: health"),
         FrameSample::response("answer about health", health_report()),
         empty_call::<FullHealthCall>("call: full health"),
         FrameSample::response(

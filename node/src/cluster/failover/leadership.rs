@@ -75,13 +75,9 @@ async fn watch_raft_group(replica: Arc<Replica>, replicas: &Replicas) {
     }
 }
 
-/// Asks `node` whether it can accept leadership. Returns `true` if the node runs an older release that does
-/// not know this RPC.
+/// Asks `node` whether it can accept leadership.
 pub(crate) async fn can_lead(peers: &PeerPool, node: NodeId) -> bool {
-    match CanLeadCall::send(peers, node, ANY_SHARD, &(), Instant::now() + CALL_TIMEOUT).await {
-        Ok(can_lead) => can_lead,
-        Err(error) => matches!(error, Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
-    }
+    CanLeadCall::send(peers, node, ANY_SHARD, &(), Instant::now() + CALL_TIMEOUT).await == Ok(true)
 }
 
 /// Returns the replication lag of `node` in entries, if this node is the leader and knows it.

@@ -234,7 +234,6 @@ impl MembershipCoordinator {
             let record = layout.healing.rejoin(node);
             application.is_automatic || record.is_requested || record.is_retiring
         };
-        // This also answers promptly under rules 1, which have no layout to read.
         if !self.cluster_view.nodes().contains(&node) || !is_wanted(&known_layout) {
             return Ok(Decision::Answer(Verdict::Refuse));
         }

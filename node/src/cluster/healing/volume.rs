@@ -40,7 +40,7 @@ impl ClusterView {
         blocking::run(read).await.ok()?
     }
 
-    /// Leaves out the nodes that do not respond, or run 0.6.0 or earlier.
+    /// Leaves out the nodes that do not respond.
     pub async fn fetch_volume_reports(&self) -> BTreeMap<NodeId, VolumeReport> {
         let deadline = Instant::now() + REPORT_TIMEOUT;
         let fetch = |node| async move {

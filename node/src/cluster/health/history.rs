@@ -97,7 +97,7 @@ impl Health {
         ClusterHistory { degraded_since, last_heard, leader_changes: self.cluster_view.leader_changes() }
     }
 
-    /// Leaves out the peers that do not respond within `timeout`, or run an older release.
+    /// Leaves out the peers that do not respond within `timeout`.
     pub(crate) async fn exchange_history(&self, timeout: Duration) -> Vec<(NodeId, NodeHistory)> {
         let peers = &self.cluster_view.peers;
         let members = self.cluster_view.nodes();

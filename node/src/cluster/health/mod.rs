@@ -32,8 +32,6 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// serve reads.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 
-// The response leaves out the extension, which 0.5.0 cannot decode.
-call!(pub(crate) HealthCall = 43: () => HealthReport);
 call!(pub(crate) FullHealthCall = 49: () => HealthReport);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -168,9 +166,9 @@ impl Health {
 
         let state = self.state();
         // The way back counts as broken only if the peer's own report lacks this node. A missing report may just be
-        // late, and an older release reports no links.
+        // late.
         let reaches_back = |node: &NodeId| {
-            let report = state.peer_reports.get(node).filter(|report| report.linked_nodes.is_some());
+            let report = state.peer_reports.get(node);
             report.is_none_or(|report| report.round_trips.contains_key(&own_id))
         };
         linked.retain(|node| *node == own_id || (round_trips.contains_key(node) && reaches_back(node)));
@@ -193,11 +191,9 @@ impl Health {
         self.state().peer_reports.clone()
     }
 
-    /// Returns a new report of this node, and of each peer that responds and supports them.
+    /// Returns a new report of this node, and of each peer that responds.
     pub async fn fetch_reports(&self) -> BTreeMap<NodeId, HealthReport> {
         let mut reports = self.fetch_peer_reports().await;
-        // A report without links only stands in for an older release, and has no measurements to show.
-        reports.retain(|_, report| report.linked_nodes.is_some());
         reports.insert(self.cluster_view.config.node, self.own_report());
         reports
     }
@@ -225,19 +221,7 @@ impl Health {
     async fn fetch_report(&self, node: NodeId) -> Option<HealthReport> {
         let peers = &self.cluster_view.peers;
         let deadline = Instant::now() + POLL_TIMEOUT;
-        let mut response = FullHealthCall::send(peers, node, ANY_SHARD, &(), deadline).await;
-        if let Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) = response {
-            response = HealthCall::send(peers, node, ANY_SHARD, &(), deadline).await;
-        }
-
-        match response {
-            // Releases up to 0.4.0 only say whether they can lead. Those that can get an empty report, so
-            // that they remain candidates during an upgrade.
-            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
-                leadership::can_lead(peers, node).await.then(HealthReport::default)
-            }
-            result => result.ok(),
-        }
+        FullHealthCall::send(peers, node, ANY_SHARD, &(), deadline).await.ok()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

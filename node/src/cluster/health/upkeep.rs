@@ -71,7 +71,7 @@ pub(super) struct UpkeepSource {
 
 #[derive(Debug, Default)]
 pub struct ClusterUpkeep {
-    /// Lacks the nodes that did not answer, and those of 0.6.0 or earlier.
+    /// Lacks the nodes that did not answer.
     pub reports: BTreeMap<NodeId, Upkeep>,
     /// For each setting that differs, the nodes grouped by its value, the smallest group first.
     pub differing_settings: BTreeMap<String, Vec<Vec<NodeId>>>,

@@ -23,7 +23,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(800);
 // Tells a replica that the caller is in doubt, and fetches its answer to the survey.
 call!(pub(crate) SurveyCall = 56: () => Answer);
 
-// Release 0.6.0 has this call instead. Bystanders answer it with their logs too.
+// Makes a voter open its replica. Bystanders answer it with their logs too.
 call!(pub(crate) LogReportCall = 46: () => LogReport);
 
 impl ClusterView {
@@ -72,7 +72,7 @@ impl ClusterView {
         self.confirm_newest_log(survey, replica.shard).await;
     }
 
-    /// Asks the voters of older releases for a pre-vote. They refuse it if their tombstone is beyond the newest log.
+    /// Asks the unconfirmed voters for a pre-vote. They refuse it if their tombstone is beyond the newest log.
     async fn confirm_newest_log(&self, survey: &mut Survey, shard: ShardId) {
         let newest = survey.last_entry().map(LogId::from);
         let deadline = Instant::now() + ANSWER_TIMEOUT;
@@ -104,45 +104,26 @@ impl ClusterView {
         let voters = &survey.members().all_voters();
         let fetch = |node| async move {
             let answer = SurveyCall::send(&self.peers, node, replica.shard, &(), deadline).await;
-            match answer.as_ref().err().and_then(refusal) {
-                Some(PeerRefusal::UnknownCallKind) => {}
-                // A voter may not have opened its replica yet. In every release, the older call makes it do so.
-                Some(PeerRefusal::UnknownShard) if voters.contains(&node) => {}
-                _ => return (node, answer, false),
+            // A voter may not have opened its replica yet.
+            if answer.as_ref().err().and_then(refusal) == Some(&PeerRefusal::UnknownShard)
+                && voters.contains(&node)
+            {
+                let report = LogReportCall::send(&self.peers, node, replica.shard, &(), deadline).await;
+                return (node, report.map(Answer::Log), true);
             }
-            (node, self.fetch_older_report(node, replica.shard, deadline).await.map(Answer::Log), true)
+            (node, answer, false)
         };
 
-        for (node, answer, is_older_call) in join_all(nodes.into_iter().map(fetch)).await {
+        for (node, answer, lacks_floor) in join_all(nodes.into_iter().map(fetch)).await {
             let answer = match answer {
                 Ok(answer) => answer,
                 Err(error) if refusal(&error) == Some(&PeerRefusal::UnknownShard) => Answer::NoReplica,
                 Err(_) => continue,
             };
             survey.answers.insert(node, answer);
-            if is_older_call {
+            if lacks_floor {
                 survey.unconfirmed_nodes.insert(node);
             }
-        }
-    }
-
-    async fn fetch_older_report(
-        &self,
-        node: NodeId,
-        shard: ShardId,
-        deadline: Instant,
-    ) -> Result<LogReport, Error> {
-        match LogReportCall::send(&self.peers, node, shard, &(), deadline).await {
-            Err(error) if refusal(&error) == Some(&PeerRefusal::UnknownCallKind) => {
-                let (vote, last_log_id) = self.peers.fetch_log_end(node, shard.0, deadline).await?;
-                Ok(LogReport {
-                    vote: vote.leader_id.into(),
-                    last_entry: last_log_id.map(LogPosition::from),
-                    members: None,
-                    is_leader: false,
-                })
-            }
-            result => result,
         }
     }
 

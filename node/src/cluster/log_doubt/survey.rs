@@ -15,7 +15,7 @@ use crate::replica::shard::request::LeaderTerm;
 pub(crate) struct LogReport {
     pub(crate) vote: LeaderTerm,
     pub(crate) last_entry: Option<LogPosition>,
-    /// The newest membership in the log. Releases up to 0.5.0 do not report it.
+    /// The newest membership in the log.
     pub(crate) members: Option<Members>,
     pub(crate) is_leader: bool,
 }
@@ -37,7 +37,7 @@ pub(crate) enum Answer {
 /// The answers of a shard's replicas, including this node's. All were given after this node started.
 pub(super) struct Survey {
     pub(super) answers: BTreeMap<NodeId, Answer>,
-    /// The nodes of releases up to 0.6.0, which report no floor, until they have confirmed that they would vote for the
+    /// The voters that had to open their replica, and so reported no floor, until they have confirmed that they would vote for the
     /// newest log.
     pub(super) unconfirmed_nodes: BTreeSet<NodeId>,
     /// Stands in while no report has a membership.
@@ -66,30 +66,12 @@ impl Survey {
     }
 
     /// Returns `None` before the first election.
-    fn highest_vote(&self) -> Option<LeaderTerm> {
+    pub(super) fn highest_vote(&self) -> Option<LeaderTerm> {
         let votes = self.answers.values().filter_map(|answer| match answer {
             Answer::Log(LogReport { vote, .. }) | Answer::Bystander { vote, .. } => Some(*vote),
             Answer::NoReplica => None,
         });
         votes.filter(|vote| vote.term > 0).max()
-    }
-
-    /// Returns the vote that the replica on `own_id`, whose log ends at `own_last_entry`, must adopt.
-    ///
-    /// A leader of a release up to 0.5.0 never sends again what a follower has acknowledged in its term. A replica
-    /// that may need that therefore ends the term.
-    pub(super) fn vote_to_adopt(
-        &self,
-        own_id: NodeId,
-        own_last_entry: Option<LogPosition>,
-    ) -> Option<LeaderTerm> {
-        let vote = self.highest_vote()?;
-        let has_older_leader = self.reports().any(|(node, report)| {
-            node == vote.node && report.members.is_none() && report.last_entry.is_some()
-        });
-
-        let must_end_term = has_older_leader && own_last_entry < self.last_entry();
-        Some(if must_end_term { LeaderTerm { term: vote.term + 1, node: own_id } } else { vote })
     }
 
     /// Returns whether no node outside the newest membership can lead any more.
@@ -263,11 +245,11 @@ mod tests {
     fn vote_of_a_bystander_counts_because_it_may_be_a_voter_that_lags() {
         let mut survey = unanimous(&[2, 3], &report(2, 9, &[1, 2, 3]));
         survey.answers.insert(1, bystander(None));
-        assert_eq!(survey.vote_to_adopt(3, None), Some(LeaderTerm { term: 5, node: 3 }));
+        assert_eq!(survey.highest_vote(), Some(LeaderTerm { term: 5, node: 3 }));
     }
 
     #[test]
-    fn voter_of_an_older_release_must_confirm_the_newest_log() {
+    fn voter_that_reported_no_floor_must_confirm_the_newest_log() {
         let mut survey = unanimous(&[1, 2, 3], &report(2, 9, &[1, 2, 3]));
         survey.unconfirmed_nodes.insert(1);
         assert_eq!(awaited(&survey), [4, 5]);
@@ -277,21 +259,7 @@ mod tests {
     #[test]
     fn newest_log_without_a_membership_establishes_none() {
         let current = report(1, 9, &[1, 2, 3]);
-        let older_release = LogReport { members: None, ..report(1, 10, &[]) };
-        assert_eq!(awaited(&survey(&[(1, &older_release), (2, &current), (3, &current)])), [4, 5]);
-    }
-
-    #[test]
-    fn replica_that_is_behind_ends_the_term_of_an_older_releases_leader() {
-        let adopted_term = |own_index, leader_report: &LogReport| {
-            let survey = survey(&[(1, leader_report), (2, &report(1, own_index, &[1, 2, 3]))]);
-            survey.vote_to_adopt(2, Some(position(1, own_index))).map(|vote| vote.term)
-        };
-        let current = report(1, 9, &[1, 2, 3]);
-        let older = LogReport { members: None, ..current };
-
-        assert_eq!(adopted_term(8, &current), Some(4));
-        assert_eq!(adopted_term(9, &older), Some(4));
-        assert_eq!(adopted_term(8, &older), Some(5));
+        let without_members = LogReport { members: None, ..report(1, 10, &[]) };
+        assert_eq!(awaited(&survey(&[(1, &without_members), (2, &current), (3, &current)])), [4, 5]);
     }
 }

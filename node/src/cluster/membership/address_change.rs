@@ -43,10 +43,6 @@ impl MembershipCoordinator {
             ClusterLayout { preferred_leaders, ..self.derive_layout(&report.shard_memberships) }
         });
 
-        // The rules version says nothing about gateways, and release 0.2.0 cannot read former addresses.
-        let mut stopped_gateways = report.unreachable_nodes();
-        stopped_gateways
-            .retain(|id| *id != node && layout.nodes.get(id).is_some_and(|each| each.role == Role::Gateway));
         let Some(listed) = layout.nodes.get_mut(&node) else {
             return Err(ChangeError::Refused(format!(
                 "node {node} is still replacing a node: rerun `flashsale cluster replace` with `--peer {address}`"
@@ -54,13 +50,6 @@ impl MembershipCoordinator {
         };
 
         if stored_layout.is_none() || listed.peer_address != address {
-            self.check_nodes_upgraded(&report, Feature::AddressChanges.version()).await?;
-            if let Some(gateway) = stopped_gateways.first().filter(|_| layout.former_addresses.is_empty()) {
-                return Err(ChangeError::Refused(format!(
-                    "gateway {gateway} is not responding, so it may run an older release: start it, or remove it with \
-                     `flashsale cluster remove-node {gateway}`"
-                )));
-            }
             if is_dry_run {
                 return Ok(ChangeProgress::default());
             }
@@ -104,15 +93,6 @@ impl MembershipCoordinator {
         if !self.cluster_view.nodes().contains(&node) {
             return refuse(format!(
                 "node {node} is not a member; `flashsale cluster status` lists the members"
-            ));
-        }
-
-        let rules =
-            self.replicas.slot(ShardId(0)).map_or(0, |slot| slot.stats.active_state_machine_version());
-        if !Feature::AddressChanges.is_in(rules) {
-            return refuse(format!(
-                "the cluster still runs rules version {rules}: finish the upgrade, or put the address in every \
-                 node's configuration and restart the nodes one at a time"
             ));
         }
 

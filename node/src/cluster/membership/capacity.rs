@@ -160,8 +160,7 @@ impl Budget<'_> {
     }
 }
 
-/// Returns a warning for each node that lacks room for what an operator's change gives it. A node of an older release
-/// reports no capacity, and gets none.
+/// Returns a warning for each node that lacks room for what an operator's change gives it.
 pub(super) fn warnings(moves: &[PlannedMove], capacities: &Capacities) -> Vec<String> {
     let mut budget = Budget::new(capacities, Margin::TO_START);
     let mut shortages = BTreeMap::new();

@@ -52,7 +52,7 @@ impl MembershipCoordinator {
     /// no quorum, a replacement needs no lock. It can then still replace the node in the other shards.
     pub(super) fn can_record_change(&self) -> bool {
         let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
-        self.can_store_layout() && self.cluster_view.members(ShardId(0)).is_quorum(&reachable)
+        self.cluster_view.members(ShardId(0)).is_quorum(&reachable)
     }
 
     /// Stores the given lock with the layout, or releases the lock if given `None`. `validated_layout` is the

@@ -259,25 +259,8 @@ impl MembershipCoordinator {
             }
         }
 
-        let is_aborting_cure =
-            current_layout.active_change.as_ref().is_some_and(ActiveChange::is_evacuation_or_readmission);
-        match request {
-            ClusterChange::Abort if is_aborting_cure => {
-                let feature = Feature::HealingAborts;
-                self.check_can_heal(&cluster_report, feature, feature.version()).await?;
-            }
-            ClusterChange::Abort if cluster_report.replacements.unfinished_replacement().is_some() => {
-                self.check_nodes_upgraded(&cluster_report, Feature::AddressChanges.version()).await?;
-            }
-            ClusterChange::Rejoin { .. } => {
-                self.check_can_heal(&cluster_report, Feature::SelfHealing, Feature::SelfHealing.version())
-                    .await?
-            }
-            ClusterChange::Heal { .. } => {
-                let version = self.config.max_state_machine_version.max(Feature::SelfHealing.version());
-                self.check_can_heal(&cluster_report, Feature::SelfHealing, version).await?;
-            }
-            _ => {}
+        if matches!(request, ClusterChange::Heal { .. }) {
+            self.check_nodes_upgraded(&cluster_report).await?;
         }
 
         let layout = match *request {
@@ -306,31 +289,10 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Checks that every shard's rules have `feature`, and that every running node supports rules `version_min`. Those
-    /// need not be active: a stopped gateway holds them back, and it must not keep the cluster from healing.
-    async fn check_can_heal(
-        &self,
-        report: &ClusterReport,
-        feature: Feature,
-        version_min: u16,
-    ) -> Result<(), ChangeError> {
-        let version = feature.version();
-        if self.replicas.slots().iter().any(|slot| slot.stats.active_state_machine_version() < version) {
-            return Err(ChangeError::Refused(format!(
-                "rules version {version} is not active yet: finish the upgrade or, if a node that it needs is lost, use \
-                 `flashsale cluster replace`"
-            )));
-        }
-        self.check_nodes_upgraded(report, version_min).await
-    }
-
-    /// Checks that every responding node supports rules `version_min`. The active version does not
-    /// tell: an older gateway can start after the activation, and a lost node keeps it from rising.
-    pub(super) async fn check_nodes_upgraded(
-        &self,
-        report: &ClusterReport,
-        version_min: u16,
-    ) -> Result<(), ChangeError> {
+    /// Checks that every responding node supports this node's newest rules. Those need not be active: a stopped gateway
+    /// holds them back, and it must not keep the cluster from healing.
+    async fn check_nodes_upgraded(&self, report: &ClusterReport) -> Result<(), ChangeError> {
+        let version_min = self.config.max_state_machine_version;
         let deadline = Instant::now() + STATUS_TIMEOUT;
         let mut nodes = report.responding_nodes();
         nodes.remove(&self.config.node);
@@ -360,9 +322,6 @@ impl MembershipCoordinator {
     /// Returns the stored layout. If shard 0 is unavailable, returns the newest layout that this node knows,
     /// so that a failed node can still be replaced in the other shards.
     pub(super) async fn layout_for_replacement(&self) -> Option<ClusterLayout> {
-        if !self.can_store_layout() {
-            return None;
-        }
         match timeout(REPLACEMENT_READ_TIMEOUT, self.read_layout()).await {
             Ok(Ok(stored)) => stored.layout,
             _ => self.cluster_view.layout().as_deref().cloned(),
@@ -376,10 +335,6 @@ impl MembershipCoordinator {
         replacement: &NodeReplacement,
         outgoing_nodes: &BTreeSet<NodeId>,
     ) -> Result<(), ChangeError> {
-        if !self.can_store_layout() {
-            return Ok(());
-        }
-
         let StoredLayout { version, mut layout, replacement_lock } = self.read_layout().await?;
         match &mut layout {
             None if outgoing_nodes.is_subset(&self.peer_registry.retired_nodes()) => return Ok(()),
@@ -405,10 +360,6 @@ impl MembershipCoordinator {
         is_stored
             .then_some(())
             .ok_or_else(|| ChangeError::Unavailable("the layout changed concurrently".to_owned()))
-    }
-
-    pub(super) fn can_store_layout(&self) -> bool {
-        self.replicas.slots().first().is_some_and(|slot| slot.stats.has(Feature::ClusterLayout))
     }
 
     pub(super) fn derive_layout(&self, shard_memberships: &[Members]) -> ClusterLayout {

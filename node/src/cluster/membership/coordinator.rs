@@ -104,13 +104,7 @@ impl MembershipCoordinator {
             CommandResult::Done { response: ShardResponse::CasRegister(register), .. } => {
                 self.decode_and_publish_layout(&register)
             }
-            _ if self.leader(LAYOUT_SHARD).is_none() => {
-                Err(ChangeError::Unavailable("shard 0, which stores the layout, has no leader".to_owned()))
-            }
-            _ => Err(ChangeError::Refused(
-                "the cluster still runs rules version 1: upgrade every node to this release, and retry"
-                    .to_owned(),
-            )),
+            _ => Err(ChangeError::Unavailable("shard 0, which stores the layout, has no leader".to_owned())),
         }
     }
 

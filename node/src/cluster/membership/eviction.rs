@@ -97,6 +97,7 @@ pub(crate) fn describe(peer: NodeId, dispute: &Dispute) -> String {
              node is left from an earlier cluster of this name and must be stopped"
         ),
         Dispute::PeerApplies => format!("node {peer} cannot use its data directory, and applies to rejoin"),
+        Dispute::PeerOutdated => raft::peer::OutdatedPeer(peer).to_string(),
     }
 }
 
@@ -125,7 +126,6 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
     let MembershipCoordinator { config, replicas, cluster_view, peers, .. } = node;
     let mut rejections = BTreeMap::new();
     let mut changed_peers = Vec::new();
-    // A gateway of release 0.2.0 also demands exits.
     for (&peer, dispute) in
         disputes.iter().filter(|(peer, _)| config.attributes_of(**peer).role == Role::Storage)
     {
@@ -133,7 +133,7 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
             &Dispute::Rejected { ref reason, demands_exit: true, may_rejoin } => {
                 rejections.insert(peer, Eviction::demanded(reason.clone(), may_rejoin));
             }
-            Dispute::Rejected { .. } | Dispute::PeerApplies => {}
+            Dispute::Rejected { .. } | Dispute::PeerApplies | Dispute::PeerOutdated => {}
             Dispute::PeerChanged => changed_peers.push(peer),
         }
     }

@@ -28,11 +28,10 @@ pub struct ClusterLayout {
     pub replica_count: u16,
     /// All nodes, including those that are being added or removed.
     pub nodes: BTreeMap<NodeId, LayoutNode>,
-    /// The peer addresses that each node has moved away from, oldest first. Needs rules version 3.
+    /// The peer addresses that each node has moved away from, oldest first.
     pub former_addresses: OmittedIfDefault<BTreeMap<NodeId, Vec<String>>>,
     /// The node that should lead each shard, in shard order. Empty until the first change.
     pub preferred_leaders: Vec<NodeId>,
-    /// Needs rules version 6.
     pub healing: HealingRecords,
     pub active_change: Option<ActiveChange>,
     /// The nodes that were added by completed changes. A request to add such a node again is treated as a
@@ -54,8 +53,6 @@ pub struct LayoutNode {
 
 /// A change to the cluster. If `replica_count` is `None`, the replica count stays the same.
 ///
-/// Before rules version 6, only the first three variants are stored, so that release 0.2.0 can read and drive every
-/// change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterChange {
     /// Adds the nodes at these peer addresses, and moves their share of the replicas to them.

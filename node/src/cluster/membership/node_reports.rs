@@ -45,22 +45,10 @@ pub(crate) struct NodeReport {
 pub(crate) enum ReportError {
     #[error("it was not queried")]
     NotQueried,
-    /// The node is running, but does not know [`NodeReportCall`].
-    #[error("it runs an older release")]
-    OlderRelease,
     #[error("it runs with a retired data directory")]
     RetiredDirectory,
     #[error(transparent)]
-    CallFailed(Error),
-}
-
-impl From<Error> for ReportError {
-    fn from(error: Error) -> ReportError {
-        match error {
-            Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. } => ReportError::OlderRelease,
-            error => ReportError::CallFailed(error),
-        }
-    }
+    CallFailed(#[from] Error),
 }
 
 #[derive(Debug)]

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::UpgradeStateMachine;
-use engine::{Command, INITIAL_STATE_MACHINE_VERSION, ShardId, UnixMillis};
+use engine::{Command, OLDEST_SERVED_VERSION, ShardId, UnixMillis};
 use futures_util::future::join_all;
-use raft::peer::{Error, PeerPool, PeerRefusal};
+use raft::peer::{CallKind, PeerPool};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
 use tracing::info;
@@ -24,14 +24,14 @@ use crate::replica::shard::inbox::Origin;
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::{LeaderReply, LeaderRequest, SentAt, ShardOp};
 
-/// The initial delay between upgrade attempts. It is short so that a new cluster, whose shards start at
-/// version 1, upgrades at once.
+/// The initial delay between upgrade attempts. It is short so that a new cluster upgrades at once.
 const BACKOFF_MIN: Duration = Duration::from_millis(25);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 // Fetches the newest version of the state machine's logic that the node supports.
 call!(pub(crate) StateMachineVersionCall = 8: () => u16);
+const _: () = assert!(StateMachineVersionCall::KIND.0 == CallKind::SUPPORTED_RULES.0);
 
 /// The state machine versions that the shards run, and the nodes that are behind.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,10 +144,12 @@ impl MembershipCoordinator {
     }
 
     /// Returns whether `shard` still has the version with which it was created or restored. It then waits only for its
-    /// members, so that a gateway which has yet to start does not leave a new cluster without most features.
+    /// members, so that a gateway which has yet to start does not leave a new cluster without the newest features.
     fn is_first_activation(&self, shard: ShardId, active_version: u16) -> bool {
-        let restored_version = self.replicas.get(shard).and_then(|replica| replica.restored_version);
-        active_version <= restored_version.unwrap_or(INITIAL_STATE_MACHINE_VERSION)
+        let Some(replica) = self.replicas.get(shard) else { return false };
+        // A replica that joins an old shard starts empty too, but has changed the shard's first membership.
+        let is_founder = replica.is_first_run && replica.membership.get().log_index == Some(0);
+        replica.restored_version.or(is_founder.then_some(OLDEST_SERVED_VERSION)) >= Some(active_version)
     }
 
     /// Returns the nodes that the status lists and `remove-node` accepts, so that an operator can end every wait.
@@ -182,12 +184,7 @@ pub(crate) async fn fetch_supported_version(
     node: NodeId,
     deadline: Instant,
 ) -> Option<u16> {
-    match StateMachineVersionCall::send(peers, node, ANY_SHARD, &(), deadline).await {
-        Ok(version) => Some(version),
-        // Releases that support only version 1 do not have this call.
-        Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => Some(1),
-        Err(_) => None,
-    }
+    StateMachineVersionCall::send(peers, node, ANY_SHARD, &(), deadline).await.ok()
 }
 
 /// Proposes the activation of `version`. If leadership is lost meanwhile, the next leader repeats the check.

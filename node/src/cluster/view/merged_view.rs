@@ -102,12 +102,6 @@ impl MergedView {
         if let Some(layout) = &self.layout {
             return layout.preferred_leaders.get(index).copied();
         }
-        // While the shard is on the initial state machine version, other nodes may run an old release. That
-        // release assigns leaders round-robin, so do the same.
-        if !Feature::ClusterLayout.is_in(self.shard(shard).active_state_machine_version) {
-            let voters = self.shard(shard).members.target_voters();
-            return voters.iter().nth(index.checked_rem(voters.len())?).copied();
-        }
         if self.balanced_leaders.is_empty() {
             let voters = Vec::from_iter(self.shards.iter().map(|shard| shard.members.target_voters()));
             if voters.iter().all(|voters| !voters.is_empty()) {
@@ -225,18 +219,12 @@ mod tests {
     #[test]
     fn preferred_leader_is_computed_from_memberships_unless_layout_sets_it() {
         let (mut view, second_shard) = (two_shard_view(), ShardId(1));
-        let upgraded = |shard, index, voters| RaftGroupReport {
-            shard,
-            active_state_machine_version: 2,
-            ..report(1, (1, 1), index, voters)
-        };
-        view.merge(&RaftGroupReport { shard: second_shard, ..report(1, (1, 1), 1, &[1, 3, 4]) });
-        assert_eq!(view.preferred_leader(second_shard), Some(3), "round-robin order under the initial rules");
-        view.merge(&upgraded(second_shard, 2, &[2, 3, 4]));
+        let members = |shard, index, voters| RaftGroupReport { shard, ..report(1, (1, 1), index, voters) };
+        view.merge(&members(second_shard, 2, &[2, 3, 4]));
         assert_eq!(view.preferred_leader(second_shard), None, "the first shard is unknown");
-        view.merge(&upgraded(SHARD, 1, &[1, 2, 3]));
+        view.merge(&members(SHARD, 1, &[1, 2, 3]));
         assert_eq!([SHARD, second_shard].map(|shard| view.preferred_leader(shard)), [Some(1), Some(2)]);
-        view.merge(&upgraded(SHARD, 2, &[2, 3, 4]));
+        view.merge(&members(SHARD, 2, &[2, 3, 4]));
         assert_eq!([SHARD, second_shard].map(|shard| view.preferred_leader(shard)), [Some(2), Some(3)]);
         view.set_layout(&Arc::new(ClusterLayout {
             preferred_leaders: vec![4, 5],

@@ -29,8 +29,6 @@ const POLL_PAUSE: Duration = Duration::from_millis(5);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after an update from a node that is not known to belong to the cluster.
 const UNLISTED_NODE_PAUSE: Duration = Duration::from_millis(500);
-/// Pause after polling a node that runs an older release and does not support the poll.
-const OLD_RELEASE_PAUSE: Duration = Duration::from_secs(5);
 /// Interval between checks of a shard's state machine version. The checks stop once the shard runs
 /// the newest version that this node supports.
 const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -174,11 +172,9 @@ impl ClusterView {
         let request =
             FeedRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
         let deadline = Instant::now() + POLL_TIMEOUT;
-        let update = match PollClusterViewCall::send(&self.peers, node, ANY_SHARD, &request, deadline).await {
-            Ok(update) => update,
-            Err(Error::InvalidResponse { .. }) => return OLD_RELEASE_PAUSE,
-            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => return OLD_RELEASE_PAUSE,
-            Err(_) => return RECONNECT_PAUSE,
+        let Ok(update) = PollClusterViewCall::send(&self.peers, node, ANY_SHARD, &request, deadline).await
+        else {
+            return RECONNECT_PAUSE;
         };
 
         let changed_shards = self.merged_view().merge_from_peer(node, &update.reports);

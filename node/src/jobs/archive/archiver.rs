@@ -302,11 +302,9 @@ impl Archiver<'_> {
     }
 }
 
-/// Returns the time on the shard's replicated clock, if this node leads the shard and the shard's state
-/// machine version supports archiving.
+/// Returns the time on the shard's replicated clock, if this node leads the shard.
 fn log_time_if_leader(replica: &Replica) -> Option<UnixMillis> {
-    let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
-    replica.stats.has(Feature::Archive).then_some(now)
+    Some(replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now()))
 }
 
 /// Proposes empty batches until the shard's replicated clock reaches `now`, for at most [`COMMAND_TIMEOUT`].

@@ -152,7 +152,7 @@ fn leader_delivery_failures(
         Some(None) => format!(
             "the leader, node {leader}, does not have this webhook or sink; restart it with the same configuration"
         ),
-        None => format!("the leader, node {leader}, reported no status; it is down or runs an older release"),
+        None => format!("the leader, node {leader}, reported no status; it may be down"),
     };
     (0, Some(error))
 }

@@ -69,13 +69,6 @@ pub async fn record_event(
         return Ok(EventOutcome::UnknownPayment);
     };
 
-    // Older rules have no marks. A sync after the upgrade finds what this event says.
-    let marks = event.kind.marks();
-    if marks != PaymentMarks::default() && !orders.replicas.has(Feature::OrderMarks, reservation.shard()) {
-        warn!(%reservation, "a review or fraud warning is not recorded; run `flashsale order sync` after the upgrade");
-        return Ok(EventOutcome::Ignored);
-    }
-
     let submit_command = async |command| match orders
         .request_with_archive(reservation.shard(), ShardOp::Command(command, None), None, deadline)
         .await
@@ -98,13 +91,8 @@ pub async fn record_event(
         return Ok(EventOutcome::Recorded);
     }
 
-    // Record the event on its order. Skip this step while the shard still runs version 1 of its
-    // state machine, which has no `PaymentChanged` command. `EventPoller` finds the event after the upgrade.
-    if let Some(intent) = event
-        .intent
-        .clone()
-        .filter(|_| !is_about_intent && orders.replicas.has(Feature::PaymentSync, reservation.shard()))
-    {
+    if let Some(intent) = event.intent.clone().filter(|_| !is_about_intent) {
+        let marks = event.kind.marks();
         let changed = PaymentChanged { event: event.id.clone(), reservation, marks, intent };
         if submit_command(Command::PaymentChanged(Box::new(changed))).await? {
             return Ok(EventOutcome::Recorded);

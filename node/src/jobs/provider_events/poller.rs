@@ -47,10 +47,6 @@ const RECORDED_EVENTS_MAX: usize = 100_000;
 /// Timeout for recording one event or cursor.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Polling pauses while a rolling upgrade from state machine version 1 is in progress. This is how often the
-/// poller checks whether the upgrade has finished.
-const UPGRADE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PollerStats {
     /// Number of polls that recorded all listed events. Each poll covers one account.
@@ -104,11 +100,9 @@ async fn run(
     loop {
         drop(leader_info.wait_for(Option::is_some).await.ok()?);
         let orders = orders.upgrade()?;
-        let is_upgrading =
-            orders.replicas.shard_stats().any(|(shard, _)| !orders.replicas.has(Feature::PaymentSync, shard));
         // Accounts have separate rate limits, so poll them concurrently: an account with many events must not
         // delay the other accounts.
-        let polls = poll_states.iter_mut().filter(|_| !is_upgrading).map(async |poll_state| {
+        let polls = poll_states.iter_mut().map(async |poll_state| {
             match poll_state.poll(&orders, &provider).await {
                 Ok(()) => stats.send_modify(|stats| stats.completed_polls += 1),
                 Err(cause) => {
@@ -119,7 +113,7 @@ async fn run(
         });
         join_all(polls).await;
         drop(orders);
-        sleep(if is_upgrading { UPGRADE_CHECK_INTERVAL.min(interval) } else { interval }).await;
+        sleep(interval).await;
     }
 }
 

@@ -2,13 +2,11 @@
 //! for such data from the voting replicas that this node does have.
 //!
 //! - `poller`: keeps the product cache current by polling a replica.
-//! - `outdated_callers`: refuses the polls of a node whose release is too old for the cluster.
 //! - `queries`: sends buyers' queries about their place in a queue or waitlist to a replica, in batches.
 //!
 //! The state of queues, waitlists and draws, and the proofs of draw results, are fetched on demand.
 
 pub(crate) mod access_views;
-mod outdated_callers;
 pub(crate) mod poller;
 pub(crate) mod queries;
 
@@ -26,7 +24,6 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::debug;
 
-use self::outdated_callers::OutdatedCallers;
 use self::queries::RemoteQueryQueue;
 use crate::base::config::Config;
 use crate::base::peer_call::Call;
@@ -50,7 +47,6 @@ pub struct RemoteShardCache {
     pub(crate) product_cache: Arc<ProductCache>,
     shards: Arc<[RemoteShardState]>,
     pub(crate) draw_proofs: Arc<ProofCache>,
-    outdated_callers: Arc<OutdatedCallers>,
 }
 
 #[derive(Default)]
@@ -82,7 +78,6 @@ impl RemoteShardCache {
             product_cache,
             shards: (0..config.shard_count).map(|_| RemoteShardState::default()).collect(),
             draw_proofs: Arc::default(),
-            outdated_callers: Arc::default(),
         }
     }
 
@@ -129,7 +124,6 @@ impl RemoteShardCache {
     /// Handles the calls that [`RemoteShardCache::call_replica`] sends.
     pub(crate) async fn handle_call(
         &self,
-        from: NodeId,
         shard: ShardId,
         kind: CallKind,
         body: &[u8],
@@ -138,10 +132,7 @@ impl RemoteShardCache {
         let replica = self.up_to_date_replica(shard).ok_or(PeerRefusal::UnknownShard)?;
         let respond = async {
             match kind {
-                PollProductChangesCall::KIND => {
-                    self.outdated_callers.check(from, &self.replicas, &self.peers).await?;
-                    poller::handle_poll(&self.product_cache, shard, body).await
-                }
+                PollProductChangesCall::KIND => poller::handle_poll(&self.product_cache, shard, body).await,
                 LocalQueriesCall::KIND => queries::handle_queries(&replica, body).await,
                 AccessViewsCall::KIND => {
                     access_views::handle_views_request(&replica, &self.product_cache, self.shard_count, body)

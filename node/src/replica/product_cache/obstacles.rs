@@ -101,8 +101,6 @@ impl Obstacles {
 /// The crowd refusals that a caller can make use of.
 #[derive(Clone, Copy)]
 pub(crate) enum RefusalKinds {
-    /// Those of a round before [`Feature::CrowdRounds`](engine::Feature::CrowdRounds).
-    SoldOutOrScheduled,
     /// Those that do not depend on the buyer, which a node without a replica can predict too.
     OfProducts,
     All,
@@ -118,11 +116,6 @@ impl RefusalForecast<'_> {
         let reserve = attempt.reserve;
         let obstacles = &self.0.obstacles;
         match kinds {
-            RefusalKinds::SoldOutOrScheduled => {
-                let status = obstacles.status(&reserve.product);
-                !reserve.is_cart()
-                    && matches!(status, Some(ProductStatus::SoldOut | ProductStatus::Scheduled))
-            }
             RefusalKinds::OfProducts => obstacles.blocks_a_line(reserve),
             RefusalKinds::All => obstacles.blocks_a_line(reserve) || obstacles.blocks_buyer(reserve),
         }

@@ -461,7 +461,7 @@ impl<R> ShardCore<R> {
     /// Returns the leader info if this node leads and is ready to serve requests.
     pub fn leader_info(&self) -> Option<LeaderInfo> {
         let leader =
-            self.leader_state.as_ref().filter(|leader| leader.is_ready && self.engine.is_initialized())?;
+            self.leader_state.as_ref().filter(|leader| leader.is_ready && self.engine.can_serve())?;
         let idempotency_hash_secret = ShardSecret(*self.engine.hash_key()?);
         Some(LeaderInfo {
             leader_term: leader.leader_term,

@@ -60,13 +60,13 @@ impl<K: KeyScope> ShardOp<K> {
         }
     }
 
-    /// Returns the lowest state machine version that a leader needs to decode this operation. The router drops a
-    /// command's activity if the version is too old for it.
+    /// Returns the lowest state machine version under which this operation may be sent.
     pub fn required_state_machine_version(&self) -> u16 {
-        match self {
-            ShardOp::Command(command, _) => command.unrecorded().required_state_machine_version(),
+        let version = match self {
+            ShardOp::Command(command, _) => command.required_state_machine_version(),
             ShardOp::Query(query) => query.required_state_machine_version(),
-        }
+        };
+        version.max(engine::OLDEST_SERVED_VERSION)
     }
 
     /// Returns whether the operation is safe to retry after an unknown outcome.
@@ -84,7 +84,7 @@ pub struct LeaderRequest {
     pub op: ShardOp<IdempotencyFingerprint>,
     /// The leader term that the request is addressed to.
     pub leader_term: LeaderTerm,
-    /// Whether [`engine::Shard::minimal_response`] is enough. Only a leader with rules 4 can decode `true`.
+    /// Whether [`engine::Shard::minimal_response`] is enough.
     pub is_minimal: OmittedIfDefault<bool>,
     pub extension: RequestExtension,
     pub sent_at: SentAt,

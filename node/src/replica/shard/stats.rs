@@ -209,9 +209,9 @@ impl ShardStats {
         self.agreed_state_machine_version.swap(version, Ordering::Relaxed) != version
     }
 
-    #[inline]
-    pub fn has(&self, feature: Feature) -> bool {
-        feature.is_in(self.active_state_machine_version())
+    /// Returns whether the shard is known to have rules under which it takes requests.
+    pub fn can_serve(&self) -> bool {
+        self.active_state_machine_version() >= engine::OLDEST_SERVED_VERSION
     }
 
     pub fn active_state_machine_version(&self) -> u16 {

@@ -21,14 +21,9 @@ impl Refuser {
             return Vec::new();
         }
 
-        let kinds = if self.stats.has(Feature::CrowdRounds) {
-            RefusalKinds::OfProducts
-        } else {
-            RefusalKinds::SoldOutOrScheduled
-        };
         let forecast = self.product_cache.refusal_forecast();
         let is_candidate = |queued: &QueuedRequest| match &queued.request.op {
-            ShardOp::Command(command, Some(_)) => forecast.expects(kinds, command),
+            ShardOp::Command(command, Some(_)) => forecast.expects(RefusalKinds::OfProducts, command),
             _ => false,
         };
 

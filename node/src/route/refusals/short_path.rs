@@ -77,12 +77,8 @@ impl ShortPath {
 
     /// Returns the secret for hashing keys, if this node's replica will probably refuse `attempt`.
     pub(crate) fn secret_if_refused(&self, attempt: &KeyedAttempt, now: ClockReading) -> Option<ShardSecret> {
-        let expects = |kinds| self.product_cache.refusal_forecast().expects(kinds, &attempt.command);
-        if !expects(RefusalKinds::All) {
-            return None;
-        }
-        let (kinds, secret) = self.refusable_kinds(now)?;
-        (matches!(kinds, RefusalKinds::All) || expects(kinds)).then_some(secret)
+        let is_expected = self.product_cache.refusal_forecast().expects(RefusalKinds::All, &attempt.command);
+        if is_expected { self.secret_if_able_to_refuse(now) } else { None }
     }
 
     /// Like [`ShortPath::secret_if_refused`] for any of `attempts`. Also returns which they are.
@@ -91,21 +87,17 @@ impl ShortPath {
         attempts: &[KeyedAttempt],
         now: ClockReading,
     ) -> Option<(Vec<bool>, ShardSecret)> {
-        let (kinds, secret) = self.refusable_kinds(now)?;
+        let secret = self.secret_if_able_to_refuse(now)?;
         let forecast = self.product_cache.refusal_forecast();
-        let is_candidate = Vec::from_iter(attempts.iter().map(|it| forecast.expects(kinds, &it.command)));
+        let is_candidate =
+            Vec::from_iter(attempts.iter().map(|it| forecast.expects(RefusalKinds::All, &it.command)));
         is_candidate.contains(&true).then_some((is_candidate, secret))
     }
 
-    fn refusable_kinds(&self, now: ClockReading) -> Option<(RefusalKinds, ShardSecret)> {
+    fn secret_if_able_to_refuse(&self, now: ClockReading) -> Option<ShardSecret> {
         let SendTarget { leader, is_local } = self.route.cached_target(now)?;
-        let kinds = if is_local || self.route.stats.has(Feature::CrowdRounds) {
-            RefusalKinds::All
-        } else {
-            RefusalKinds::SoldOutOrScheduled
-        };
         let can_refuse = is_local || self.route.forwarder.refuser.has_replica();
-        can_refuse.then_some((kinds, leader.idempotency_hash_secret))
+        can_refuse.then_some(leader.idempotency_hash_secret)
     }
 
     /// Returns whether this node has a replica, and so knows that anyone may try to reserve `product`.

@@ -403,74 +403,21 @@ impl JournalStore {
 
     /// Makes `segment` end at `sequence`, by the name of its file.
     fn cut_segment(&self, segment: Segment, sequence: u64) -> io::Result<()> {
-        // Releases up to 0.6.0 read a segment's last frame to its end, so a cut inside it would break a rollback. If
-        // the copy fails, only that is lost: this release stops where the name says.
-        let copy = self.copy_start_of_frame(&segment, sequence).unwrap_or_else(|error| {
-            warn!(shard = %self.shard, %error, "cannot split a frame of the journal; do not downgrade this node");
-            None
-        });
-        let last_sequence = copy.as_ref().map_or(sequence, |(copy, _)| copy.first_sequence - 1);
-        let kept = Segment { last_sequence, status: SegmentStatus::Sealed, ..segment };
-        let is_kept = segment.first_sequence <= last_sequence;
+        let kept = Segment { last_sequence: sequence, status: SegmentStatus::Sealed, ..segment };
+        let is_kept = segment.first_sequence <= sequence;
 
         let path = self.path_of(&segment);
         let changed =
             if is_kept { self.disk.rename(&path, &self.path_of(&kept)) } else { self.disk.remove(&path) };
         changed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
         self.disk.sync_dir(&self.dir)?;
-        if let Some((copy, temporary_path)) = &copy {
-            self.disk.rename(temporary_path, &self.path_of(copy))?;
-            self.disk.sync_dir(&self.dir)?;
-        }
 
         let mut index = self.index();
         index.remove_segment(&segment);
-        for remaining in is_kept.then_some(kept).into_iter().chain(copy.map(|(copy, _)| copy)) {
-            index.put_segment(remaining);
+        if is_kept {
+            index.put_segment(kept);
         }
         Ok(())
-    }
-
-    /// If a frame of `segment` goes on after `sequence`, durably copies its events up to there to a segment of their own.
-    /// Returns that, and its temporary path. After a crash, the next start takes the file for an unsealed segment.
-    fn copy_start_of_frame(
-        &self,
-        segment: &Segment,
-        sequence: u64,
-    ) -> io::Result<Option<(Segment, PathBuf)>> {
-        if sequence < segment.first_sequence {
-            return Ok(None);
-        }
-        let reader = self.open_reader(&self.path_of(segment))?;
-        let frame = reader.read(segment, &mut FrameIndex::default(), sequence)?;
-        if frame.last_sequence() == sequence {
-            return Ok(None);
-        }
-
-        let block = segment::cut_after(frame, sequence).expect("the frame has the event");
-        let EventBlock { first_sequence, newest_event_at, .. } = block;
-        let mut bytes = FILE_HEADER.to_vec();
-        segment::encode_frames(self.shard, &[Arc::new(block)], &mut bytes);
-
-        let path = self.dir.join(format!("{first_sequence:020}.cut.open"));
-        let write = || {
-            let file = self.disk.create(&path)?;
-            file.write_at(0, &bytes)?;
-            file.sync()?;
-            self.disk.sync_dir(&self.dir)
-        };
-        // A file that stays is harmless, because its events are in the segment too.
-        write().inspect_err(|_| drop(self.disk.remove(&path)))?;
-
-        let status = SegmentStatus::Sealed;
-        let copy = Segment {
-            first_sequence,
-            last_sequence: sequence,
-            newest_event_at,
-            bytes: bytes.len() as u64,
-            status,
-        };
-        Ok(Some((copy, path)))
     }
 
     /// Durably creates an empty file in the journal's directory.

@@ -3,7 +3,7 @@
 
 use engine::access::{AccessCommand, AccessListName, AccessMode, AccessModeKind, QueueSettings};
 use engine::cart::ReserveExtras;
-use engine::command::{AdjustStock, PutProduct, SaveProduct, UpgradeStateMachine};
+use engine::command::{AdjustStock, PutProduct, SaveProduct};
 use engine::sale::{SaleSettings, SetSale};
 use engine::{
     AdjustmentId, Command, DurationMillis, Feature, LineRefusal, OmittedIfDefault, ProductDetails, Refusal,
@@ -17,7 +17,6 @@ use super::harness::ShardHarness;
 use super::{is_done, is_not_executed};
 
 const NOT_ADMITTED: Option<Refusal> = Some(Refusal::NotAdmitted(AccessModeKind::Queue));
-const RULES: u16 = Feature::CrowdRounds.version();
 
 struct Round(RefusalRound, Vec<Option<DraftPosition>>);
 
@@ -84,14 +83,12 @@ fn save(shard: &ShardHarness, change: fn(&mut SaveProduct)) -> Command {
     Command::SaveProduct(Box::new(save))
 }
 
-fn leader(version: u16) -> ShardHarness {
-    let mut shard = ShardHarness::leader_with_stock(10);
-    run(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version }));
-    shard
+fn leader() -> ShardHarness {
+    ShardHarness::leader_with_stock(10)
 }
 
 fn leader_with_queue() -> ShardHarness {
-    let mut shard = leader(RULES);
+    let mut shard = leader();
     run(&mut shard, open_queue());
     shard
 }
@@ -145,7 +142,7 @@ fn winner_is_not_refused_after_the_admission_has_ended() {
 
 #[test]
 fn undecided_attempt_holds_up_only_its_own_key() {
-    let mut shard = leader(RULES);
+    let mut shard = leader();
     propose(&mut shard, open_queue());
     shard.reserve("ann", "ann", "k");
     shard.flush();
@@ -167,7 +164,7 @@ fn admitted_buyer_shares_no_result_with_the_crowd() {
 
 #[test]
 fn each_new_kind_needs_its_rules_and_ends_with_its_cause() {
-    let original = leader(RULES);
+    let original = leader();
     let restore = save(&original, |_| ());
     let cases = [
         (open_queue(), NOT_ADMITTED, set_mode(AccessMode::Open)),
@@ -180,12 +177,9 @@ fn each_new_kind_needs_its_rules_and_ends_with_its_cause() {
         ),
     ];
     for (cause, refusal, remedy) in cases {
-        let mut shard = leader(RULES - 1);
+        let mut shard = leader();
         run(&mut shard, cause);
         let requests = attempts(&mut shard, ["ann"]);
-        assert_eq!(Round::draft(&shard, &requests).1, [None]);
-
-        run(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version: RULES }));
         let round = Round::draft(&shard, &requests);
         shard.put_product("boot", 1);
         assert_eq!(round.confirm(&mut shard), [refusal]);
@@ -197,7 +191,7 @@ fn each_new_kind_needs_its_rules_and_ends_with_its_cause() {
 
 #[test]
 fn unknown_code_is_left_to_the_leader() {
-    let mut shard = leader(RULES);
+    let mut shard = leader();
     let hide = save(&shard, |it| it.details.requires_code.0 = true);
     run(&mut shard, hide);
     let requests =
@@ -207,7 +201,7 @@ fn unknown_code_is_left_to_the_leader() {
 
 #[test]
 fn cart_is_refused_while_one_line_is_sold_out() {
-    let mut shard = leader(RULES);
+    let mut shard = leader();
     shard.put_product("shoe.red", 0);
     let settings = SaleSettings { allows_carts: true, ..SaleSettings::default() };
     run(
@@ -235,7 +229,7 @@ fn cart_is_refused_while_one_line_is_sold_out() {
 
 #[test]
 fn round_covers_any_number_of_products_in_any_order() {
-    let mut shard = leader(RULES);
+    let mut shard = leader();
     let mut requests = Vec::new();
     for product in (0..1_100).map(|number| format!("p{number}")) {
         shard.put_product(&product, 0);

@@ -73,20 +73,6 @@ impl ShardHarness {
         }
     }
 
-    /// Returns a follower that has an empty log and supports no newer state machine version than the given
-    /// one.
-    pub(crate) fn with_max_state_machine_version(max_state_machine_version: u16) -> ShardHarness {
-        let seeds = RandomSeeds { shard_secret: SHARD_SECRET, first_batch_nonce: 100 };
-        ShardHarness {
-            core: ShardCore::new(
-                Shard::new(ShardId(0)).with_max_state_machine_version(max_state_machine_version),
-                None,
-                seeds,
-            ),
-            ..ShardHarness::new()
-        }
-    }
-
     /// Returns a follower that has an empty log and asks `admission` whether a payment may start.
     pub(crate) fn with_payment_admission(admission: SharedPaymentAdmission) -> ShardHarness {
         let harness = ShardHarness::new();

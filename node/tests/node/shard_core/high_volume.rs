@@ -1,6 +1,6 @@
 //! Tests a shard's leader with large numbers of requests, and with a buyer who uses many idempotency keys.
 
-use engine::command::{Cancel, UpgradeStateMachine};
+use engine::command::Cancel;
 use engine::{Command, PaymentMode, Refusal, ScopedIdempotencyKey, limits};
 use node::replica::shard::message::ShardMessage;
 use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
@@ -82,8 +82,6 @@ fn payment_is_admitted_while_the_reservation_wait_queue_is_full() {
 #[test]
 fn leader_sells_during_a_mass_expiry_and_refuses_nobody_for_an_overdue_hold() {
     let mut shard = ShardHarness::leader_with_stock(1_000_000);
-    let upgrade = UpgradeStateMachine { version: engine::Feature::PacedExpiry.version() };
-    shard.submit_op("upgrade", ShardOp::Command(Command::UpgradeStateMachine(upgrade), None));
     for batch in 0..25 {
         for number in 0..limits::DUE_TIMERS_MAX / 5 {
             shard.reserve("crowd", &format!("buyer-{batch}-{number}"), "hold");
@@ -120,8 +118,6 @@ fn leader_sells_during_a_mass_expiry_and_refuses_nobody_for_an_overdue_hold() {
 #[test]
 fn new_leader_refuses_nobody_for_a_hold_that_ended_during_the_outage() {
     let mut shard = ShardHarness::leader_with_stock(1);
-    let upgrade = UpgradeStateMachine { version: engine::Feature::PacedExpiry.version() };
-    shard.submit_op("upgrade", ShardOp::Command(Command::UpgradeStateMachine(upgrade), None));
     shard.reserve("first", "ann", "hold");
     shard.flush();
     shard.commit_all();

@@ -3,7 +3,6 @@
 use engine::access::{
     AccessCommand, AccessListName, AccessMode, BeaconRound, DrawSettings, JoinRequest, QueueSettings,
 };
-use engine::command::UpgradeStateMachine;
 use engine::{Command, DurationMillis, Refusal};
 use node::replica::shard::message::{MemoryAllowance, ShardMessage};
 use node::replica::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
@@ -33,7 +32,6 @@ fn leader_with_queue() -> ShardHarness {
         message: None,
     });
     for op in [
-        ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }), None),
         access_op(AccessCommand::SetMode {
             group: "shoe".parse().expect("valid id"),
             mode: access_mode,
@@ -109,8 +107,7 @@ fn draw_is_postponed_only_before_it_closes_by_the_wall_clock() {
         let (group, mode) = ("shoe".parse().expect("valid id"), AccessMode::Draw(settings));
         access_op(AccessCommand::SetMode { group, mode, force: true })
     };
-    let upgrade = ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 }), None);
-    for op in [upgrade, close_after(100), close_after(200)] {
+    for op in [close_after(100), close_after(200)] {
         shard.submit_op("setup", op);
         shard.flush();
         shard.commit_all();

@@ -58,10 +58,6 @@ fn draft_omits_retries_of_winners_other_refusals_and_lanes() {
     assert_eq!(draft_refusals(shard.core.engine(), &requests).1, [None, None, Some(FIRST), None]);
 
     shard.put_product("boot", 1);
-    let upgrade = Command::UpgradeStateMachine(engine::command::UpgradeStateMachine { version: 2 });
-    shard.submit_op("upgrade", ShardOp::Command(upgrade, None));
-    shard.flush();
-    shard.commit_all();
     shard.put_product_with_lanes("cap", 0, PaymentMode::External, 2);
     assert_eq!(
         ["boot", "cap"].map(|product| shard.core.engine().refusal_for_everyone(product)),

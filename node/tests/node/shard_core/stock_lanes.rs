@@ -7,7 +7,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use engine::command::UpgradeStateMachine;
 use engine::lane::{LaneTransfer, LaneView};
 use engine::lanes::{LaneDemand, Rebalancer, StockBound, home_lane};
 use engine::{Command, EditReservation, PaymentMode, ProductId, Refusal, Stock, UnixMillis};
@@ -31,7 +30,6 @@ fn buyer_in_lane_0(name: &str) -> String {
 fn make_lane_leader(mut shard: ShardHarness, stock_units: u64, payment: PaymentMode) -> ShardHarness {
     shard.become_leader();
     shard.commit_all();
-    commit_command(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }));
     shard.put_product_with_lanes("shoe", stock_units, payment, 2);
     shard
 }
@@ -263,7 +261,6 @@ fn request_refused_before_the_product_existed_is_not_redirected_to_its_home_lane
     let mut shard = ShardHarness::new();
     shard.become_leader();
     shard.commit_all();
-    commit_command(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }));
     let is_in_lane_1 = |id: &String| home_lane(&shoe_id(), &id.parse().expect("valid id"), 2) == 1;
     let buyer =
         (0..100).map(|suffix| format!("ann-{suffix}")).find(is_in_lane_1).expect("half of all ids match");

@@ -1,6 +1,6 @@
 //! Attempts that arrived before the leader's term.
 
-use engine::command::{Cancel, PutProduct, UpgradeStateMachine};
+use engine::command::{Cancel, PutProduct};
 use engine::{
     Command, DurationMillis, Feature, PaymentMode, Query, Refusal, ReservationId, SaleTerms, ShardResponse,
 };
@@ -10,12 +10,9 @@ use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReaso
 use super::harness::ShardHarness;
 use super::{is_done, is_not_executed, is_sold_out};
 
-const RULES: u16 = Feature::WaitedAttempts.version();
-
 /// Returns a leader on which Ann holds one unit of `stock`.
-fn leader(version: u16, stock: u64) -> (ShardHarness, ReservationId) {
+fn leader(stock: u64) -> (ShardHarness, ReservationId) {
     let mut shard = ShardHarness::leader_with_stock(stock);
-    run(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version }));
     let hold = shard.reserve_and_commit("ann", "ann", "k");
     shard.advance_ms(10);
     (shard, hold)
@@ -69,22 +66,19 @@ fn is_key_reused(reply: Option<LeaderReply>) -> bool {
 }
 
 #[test]
-fn attempt_that_has_always_fitted_is_granted_from_rules_7() {
-    for version in [RULES - 1, RULES] {
-        let (mut shard, hold) = leader(version, 2);
-        let waiting = attempt(&mut shard);
-        run(&mut shard, cancel(hold));
-        elect_again(&mut shard);
+fn attempt_that_has_always_fitted_is_granted() {
+    let (mut shard, hold) = leader(2);
+    let waiting = attempt(&mut shard);
+    run(&mut shard, cancel(hold));
+    elect_again(&mut shard);
 
-        let reply = deliver(&mut shard, waiting);
-        assert!(if version == RULES { is_done(reply.as_ref(), false) } else { is_fenced(reply) });
-    }
+    assert!(is_done(deliver(&mut shard, waiting).as_ref(), false));
 }
 
 #[test]
 fn attempt_is_rejected_if_its_retry_was_refused_in_either_term() {
     for (is_refused_first, is_freed_first) in [(true, true), (true, false), (false, false)] {
-        let (mut shard, hold) = leader(RULES, 1);
+        let (mut shard, hold) = leader(1);
         let [waiting, retry] = [attempt(&mut shard), attempt(&mut shard)];
 
         if !is_refused_first {
@@ -106,7 +100,7 @@ fn attempt_is_rejected_if_its_retry_was_refused_in_either_term() {
 #[test]
 fn refusal_of_another_body_stops_an_attempt_only_within_its_term() {
     for has_election in [false, true] {
-        let (mut shard, _) = leader(RULES, 2);
+        let (mut shard, _) = leader(2);
         let [waiting, larger] = [1, 2].map(|quantity| attempt_for(&mut shard, quantity));
         assert!(is_sold_out(deliver(&mut shard, larger).as_ref()));
         if has_election {
@@ -120,7 +114,7 @@ fn refusal_of_another_body_stops_an_attempt_only_within_its_term() {
 
 #[test]
 fn key_that_is_granted_after_the_refusal_of_another_body_takes_effect_once() {
-    let (mut shard, hold) = leader(RULES, 2);
+    let (mut shard, hold) = leader(2);
     let [waiting, waiting_copy] = [attempt(&mut shard), attempt(&mut shard)];
     let [larger, larger_copy] = [attempt_for(&mut shard, 2), attempt_for(&mut shard, 2)];
     assert!(is_sold_out(deliver(&mut shard, larger).as_ref()));
@@ -140,7 +134,7 @@ fn key_that_is_granted_after_the_refusal_of_another_body_takes_effect_once() {
 #[test]
 fn only_the_first_of_two_waiting_bodies_takes_effect() {
     for quantities in [[1, 2], [2, 1]] {
-        let (mut shard, _) = leader(RULES, 9);
+        let (mut shard, _) = leader(9);
         let [first, second] = quantities.map(|quantity| attempt_for(&mut shard, quantity));
         elect_again(&mut shard);
 
@@ -168,7 +162,7 @@ fn attempt_is_rejected_after_a_snapshot_or_a_correction_of_time() {
     };
 
     for change in [install_snapshot, correct_time] {
-        let (mut shard, _) = leader(RULES, 9);
+        let (mut shard, _) = leader(9);
         let waiting = attempt(&mut shard);
         change(&mut shard);
 
@@ -178,7 +172,7 @@ fn attempt_is_rejected_after_a_snapshot_or_a_correction_of_time() {
 
 #[test]
 fn sale_that_opened_during_the_outage_is_not_refused_as_not_started() {
-    let (mut shard, _) = leader(RULES, 9);
+    let (mut shard, _) = leader(9);
     let product = shard.core.engine().query(&Query::Product("shoe".parse().unwrap()));
     let Ok(ShardResponse::Product(view, _)) = product else { panic!("{product:?}") };
     let terms = SaleTerms { opens_at: shard.now().after(DurationMillis(100)), ..view.terms };
@@ -194,7 +188,6 @@ fn attempt_for_a_product_with_lanes_is_rejected() {
     let mut shard = ShardHarness::new();
     shard.become_leader();
     shard.commit_all();
-    run(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version: RULES }));
     shard.put_product_with_lanes("shoe", 10, PaymentMode::External, 2);
     shard.advance_ms(10);
 

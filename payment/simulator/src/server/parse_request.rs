@@ -49,7 +49,7 @@ pub(super) fn parse_request(
     let idempotency_key = read_idempotency_key(request)?;
     // Stripe's own examples capture and cancel with a POST that has neither a body nor `Content-Type`.
     let is_bare_action = request.body.is_empty() && !object_id.is_empty();
-    let form = decode_form(request, provider.is_strict && !is_bare_action)?;
+    let form = decode_form(request, !is_bare_action)?;
     if let ApiKeyKind::Restricted(permissions) = caller.key_kind {
         permissions.check_expansions(&form.params)?;
     }

@@ -23,8 +23,8 @@ use super::responder::{CallResponder, Responder, ResponseSink};
 use crate::peer::instance_registry::RegisterError;
 use crate::peer::stream::{
     Backlog, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
-    OutgoingFrame, Priority, ReadError, ReadProgress, UnregisteredPeer, body_bytes_max, new_send_queue,
-    pong_body, write_frames,
+    OutdatedPeer, OutgoingFrame, Priority, ReadError, ReadProgress, UnregisteredPeer, body_bytes_max,
+    new_send_queue, pong_body, write_frames,
 };
 use crate::peer::wire::{self, DecodeError, check_sender};
 use crate::peer::{CallKind, Options, PeerRefusal, TrafficCounters};
@@ -44,6 +44,8 @@ pub(super) enum CloseReason {
     Stopping,
     #[error(transparent)]
     Registry(#[from] RegisterError),
+    #[error(transparent)]
+    Outdated(OutdatedPeer),
     #[error("malformed {kind:?} frame: {error}")]
     Malformed { kind: FrameKind, error: DecodeError },
     #[error("expected a request, got a {0:?} frame")]
@@ -55,7 +57,12 @@ impl CloseReason {
         match self {
             Self::Read(error) => error.is_protocol_violation(),
             Self::Malformed { .. } | Self::NotARequest(_) => true,
-            Self::Closed | Self::Write(_) | Self::IdleTimeout | Self::Stopping | Self::Registry(_) => false,
+            Self::Closed
+            | Self::Write(_)
+            | Self::IdleTimeout
+            | Self::Stopping
+            | Self::Registry(_)
+            | Self::Outdated(_) => false,
         }
     }
 }
@@ -65,6 +72,7 @@ struct Session<H> {
     handler: Arc<H>,
     peer_id: NodeId,
     peer_instance_id: u128,
+    is_release_known: bool,
     /// `Some` until the peer registry has recorded the peer's instance id, which identifies its data
     /// directory.
     unregistered_peer: Option<UnregisteredPeer>,
@@ -110,6 +118,7 @@ where
         handler,
         peer_id: established.node,
         peer_instance_id: established.instance_id,
+        is_release_known: established.is_release_known,
         unregistered_peer: established.unregistered_peer,
         response_sink: Arc::new(ResponseSink { send_queue, counters }),
         log_limiter,
@@ -209,6 +218,10 @@ impl<H: PeerRequestHandler> Session<H> {
                 },
                 Some(finished) = self.tasks.join_next() => self.reap_finished_tasks(finished),
                 _ = ticks.tick() => {
+                    if !self.is_release_known && self.options.peer_registry.is_outdated(self.peer_id) {
+                        return CloseReason::Outdated(OutdatedPeer(self.peer_id));
+                    }
+
                     let progress = reader.take_progress();
                     if progress != ReadProgress::Nothing {
                         silent_intervals = 0;

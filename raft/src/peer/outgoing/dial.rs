@@ -7,7 +7,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use crate::peer::stream::{
-    EstablishedConnection, FrameReader, HelloError, ReadError, check_full_packets, send_hello,
+    EstablishedConnection, FrameReader, HelloError, ReadError, check_full_packets, check_release, send_hello,
 };
 use crate::peer::tls::HandshakeError;
 use crate::peer::{Options, SplitStream, TrafficCounters};
@@ -70,8 +70,12 @@ pub(super) async fn dial(
         let SplitStream { reader, writer } = open_stream(options, node, address).await?;
 
         let reader = FrameReader::new(reader, options.frame_bytes_max, counters);
-        let established = send_hello(reader, writer, options, node).await;
-        established.map_err(|error| match &error {
+        let greeting = async {
+            let mut established = send_hello(reader, writer, options, node).await?;
+            check_release(&mut established, connect_timeout).await?;
+            Ok(established)
+        };
+        greeting.await.map_err(|error| match &error {
             HelloError::Read(ReadError::Io(io_error))
                 if let Some(rejection) = HandshakeError::from_alert(io_error) =>
             {

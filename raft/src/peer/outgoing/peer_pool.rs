@@ -282,20 +282,6 @@ impl PeerPool {
         decode_response::<wire::CurrentVote>(node, &body).map(|response| response.0.map(Vote::from))
     }
 
-    /// Returns the vote and the last log id of `node` in `shard`. Every release answers this, because the request is
-    /// a pre-vote for term 0, which changes nothing.
-    pub async fn fetch_log_end(
-        &self,
-        node: NodeId,
-        shard: u16,
-        deadline: Instant,
-    ) -> Result<(Vote, Option<LogId>), Error> {
-        // A node that once deleted a replica does not respond to an older log, so claim the newest possible one.
-        let newest = LogId { leader_id: LeaderId { term: u64::MAX, node_id: self.options().node }, index: 0 };
-        let response = self.probe(node, shard, Some(newest), deadline).await?;
-        Ok((response.vote, response.last_log_id))
-    }
-
     /// Fails if `node` would refuse its vote to a log that ends at `last_log_id`, because it once had a newer one.
     pub async fn check_log_is_acceptable(
         &self,
@@ -304,21 +290,10 @@ impl PeerPool {
         last_log_id: Option<LogId>,
         deadline: Instant,
     ) -> Result<(), Error> {
-        self.probe(node, shard, last_log_id, deadline).await.map(drop)
-    }
-
-    async fn probe(
-        &self,
-        node: NodeId,
-        shard: u16,
-        last_log_id: Option<LogId>,
-        deadline: Instant,
-    ) -> Result<VoteResponse<RaftTypes>, Error> {
         let body = wire::encode(&wire::VoteRequest::probe(self.options().node, last_log_id));
         let request = OutgoingRequest { kind: FrameKind::PreVote, shard, body, deadline };
 
-        let body = self.send(node, request).await?.wait_for_response(deadline).await?;
-        Ok(decode_response::<wire::VoteResponse>(node, &body)?.into())
+        self.send(node, request).await?.wait_for_response(deadline).await.map(drop)
     }
 
     pub(super) async fn send(&self, node: NodeId, request: OutgoingRequest) -> Result<SentRequest, Error> {

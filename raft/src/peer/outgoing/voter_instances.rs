@@ -52,12 +52,7 @@ pub(super) async fn send_voter_instances(
     let deadline = Instant::now() + options.append_timeout;
     let mut sent =
         connection.send(OutgoingRequest { kind: FrameKind::Call, shard: 0, body, deadline }).await?;
-    match sent.wait_through_backlog(Instant::now(), options.append_timeout).await {
-        // Release 0.1.0 does not have this call, and must still receive the log during an upgrade.
-        Ok(_) | Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
-            lock(&connection.sent_instance_ids).extend(instance_ids);
-            Ok(())
-        }
-        Err(error) => Err(error),
-    }
+    sent.wait_through_backlog(Instant::now(), options.append_timeout).await?;
+    lock(&connection.sent_instance_ids).extend(instance_ids);
+    Ok(())
 }

@@ -20,23 +20,23 @@ use rustls::pki_types::CertificateDer;
 use smallvec::SmallVec;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use super::{Frame, FrameHeader, FrameKind, FrameReader, OutgoingFrame, ReadError};
+use super::{Frame, FrameHeader, FrameKind, FrameReader, OutdatedPeer, OutgoingFrame, ReadError};
 use crate::peer::instance_registry::RegisterError;
 use crate::peer::{Dispute, Eviction, Options, tls};
 use crate::types::NodeId;
 
 /// Identifies the peer protocol.
 const MAGIC: [u8; 8] = *b"flashpee";
-/// Protocol version, sent in the hello. A newer release may fall back to this version for older peers.
 const PROTOCOL_VERSION: u16 = 1;
 const HELLO_BYTES_MAX: usize = 1024;
 /// Request id that marks a hello frame as opening a probe: a temporary connection that only inspects the
-/// remote node. The mark is in the frame header because release 0.1.0 ignores a hello's request id, but
-/// cannot decode a longer [`Hello`].
+/// remote node.
 const PROBE_REQUEST_ID: u64 = 1;
-/// The shard in the header of a rejection that concerns only the data directory, and not the node id. Releases up to
-/// 0.5.0 send 0 there and ignore it.
+/// The shard in the header of a rejection that concerns only the data directory, and not the node id.
 const MAY_REJOIN_SHARD: u16 = 1;
+/// The shard in the header of a hello or a welcome. Releases up to 0.7.0 send 0 there and ignore it, but cannot decode
+/// a longer [`Hello`].
+const RELEASE_MARK: u16 = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Hello {
@@ -75,6 +75,7 @@ impl Hello {
 pub(crate) struct ReceivedHello {
     hello: Hello,
     is_probe: bool,
+    is_release_known: bool,
 }
 
 impl ReceivedHello {
@@ -109,6 +110,8 @@ pub(crate) enum HelloError {
     #[error("node {from} of another cluster of the same name checked whether it can add this node")]
     ForeignProbe { from: NodeId },
     #[error(transparent)]
+    Outdated(OutdatedPeer),
+    #[error(transparent)]
     Tls(#[from] tls::HandshakeError),
     #[error(transparent)]
     Registry(#[from] RegisterError),
@@ -120,6 +123,7 @@ impl HelloError {
             &HelloError::Disputed { ref reason, demands_exit, may_rejoin } => {
                 Some(Dispute::Rejected { reason: reason.clone(), demands_exit, may_rejoin })
             }
+            HelloError::Outdated(_) => Some(Dispute::PeerOutdated),
             HelloError::Applying => Some(Dispute::PeerApplies),
             HelloError::Registry(RegisterError::InstanceMismatch { .. }) => Some(Dispute::PeerChanged),
             _ => None,
@@ -145,6 +149,8 @@ pub(crate) struct EstablishedConnection<R, W> {
     pub(crate) instance_id: u128,
     /// `None` on an outgoing connection.
     pub(crate) unregistered_peer: Option<UnregisteredPeer>,
+    /// Whether the hello shows that the peer's release is recent enough.
+    pub(crate) is_release_known: bool,
     pub(crate) reader: FrameReader<R>,
     pub(crate) writer: W,
 }
@@ -164,12 +170,8 @@ where
     let hello = Hello::new(options, to);
 
     let request_id = if options.peer_registry.is_detached() { PROBE_REQUEST_ID } else { 0 };
-    write_hello_frame(
-        &mut writer,
-        FrameHeader::without_shard_or_deadline(FrameKind::Hello, request_id),
-        codec::encode(&hello),
-    )
-    .await?;
+    write_hello_frame(&mut writer, marked_header(FrameKind::Hello, request_id), codec::encode(&hello))
+        .await?;
 
     let response = reader.next().await?.ok_or(HelloError::Closed)?;
     let welcome = match response.header.kind {
@@ -187,6 +189,7 @@ where
         node,
         instance_id: welcome.instance_id,
         unregistered_peer: None,
+        is_release_known: response.header.shard >= RELEASE_MARK,
         reader,
         writer,
     })
@@ -198,7 +201,7 @@ pub(crate) async fn write_probe<W: AsyncWrite + Unpin>(
     options: &Options,
     to: NodeId,
 ) -> std::io::Result<()> {
-    let header = FrameHeader::without_shard_or_deadline(FrameKind::Hello, PROBE_REQUEST_ID);
+    let header = marked_header(FrameKind::Hello, PROBE_REQUEST_ID);
     write_hello_frame(writer, header, codec::encode(&Hello::new(options, to))).await
 }
 
@@ -220,7 +223,11 @@ pub(crate) async fn read_hello<R: AsyncRead + Unpin>(
             cluster: options.cluster_name.clone(),
         });
     }
-    Ok(ReceivedHello { hello, is_probe: first_frame.header.request_id == PROBE_REQUEST_ID })
+    Ok(ReceivedHello {
+        hello,
+        is_probe: first_frame.header.request_id == PROBE_REQUEST_ID,
+        is_release_known: first_frame.header.shard >= RELEASE_MARK,
+    })
 }
 
 /// Reads the hello on an incoming connection, then welcomes or rejects the peer. A peer whose certificate
@@ -237,7 +244,7 @@ where
 {
     let received = read_hello(&mut reader, options, certificate).await?;
     let validation = validate_hello(&received, options);
-    let ReceivedHello { hello, is_probe } = received;
+    let ReceivedHello { hello, is_probe, is_release_known } = received;
 
     if let Err(error) = validation {
         let registry = &options.peer_registry;
@@ -263,12 +270,7 @@ where
 
     let unregistered_peer = Some(UnregisteredPeer { is_probe });
     let welcome = Hello::new(options, hello.from);
-    write_hello_frame(
-        &mut writer,
-        FrameHeader::without_shard_or_deadline(FrameKind::Welcome, 0),
-        codec::encode(&welcome),
-    )
-    .await?;
+    write_hello_frame(&mut writer, marked_header(FrameKind::Welcome, 0), codec::encode(&welcome)).await?;
 
     reader.set_frame_bytes_max(options.frame_bytes_max);
     reader.read_count = options.read_counts.counter(welcome.to);
@@ -276,6 +278,7 @@ where
         node: hello.from,
         instance_id: hello.instance_id,
         unregistered_peer,
+        is_release_known,
         reader,
         writer,
     })
@@ -283,7 +286,14 @@ where
 
 fn validate_hello(received: &ReceivedHello, options: &Options) -> Result<(), HelloError> {
     received.check_addressee(options)?;
+    if !received.is_release_known && options.peer_registry.is_outdated(received.hello.from) {
+        return Err(HelloError::Outdated(OutdatedPeer(received.hello.from)));
+    }
     Ok(options.peer_registry.verify(received.hello.from, received.hello.instance_id)?)
+}
+
+fn marked_header(kind: FrameKind, request_id: u64) -> FrameHeader {
+    FrameHeader { shard: RELEASE_MARK, ..FrameHeader::without_shard_or_deadline(kind, request_id) }
 }
 
 fn decode_hello(frame: &Frame) -> Result<Hello, HelloError> {
@@ -332,8 +342,7 @@ fn decode_welcome(response: &Frame, hello: &Hello) -> Result<Hello, HelloError> 
     Err(HelloError::Mismatch(format!("sent {hello:?} but received {welcome:?}")))
 }
 
-/// Returns the part of an instance id that a rejection by the registry has as its request id. Releases up to
-/// 0.2.0 send 0 there and ignore it, but cannot decode a longer [`HelloRejection`].
+/// Returns the part of an instance id that a rejection by the registry has as its request id.
 fn fingerprint(instance_id: u128) -> u64 {
     uuid::Uuid::from_u128(instance_id).as_u64_pair().1
 }

@@ -7,6 +7,7 @@ mod frame;
 mod hello;
 mod packet_check;
 mod read;
+mod release_check;
 mod send_queue;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
@@ -27,5 +28,7 @@ pub(crate) use hello::{
 };
 pub(crate) use packet_check::{check_full_packets, pong_body};
 pub(crate) use read::{FrameReader, ReadError, ReadProgress};
+pub use release_check::OutdatedPeer;
+pub(crate) use release_check::check_release;
 pub(crate) use send_queue::{Priority, SendQueue, new_send_queue};
 pub(crate) use write::write_frames;

@@ -15,7 +15,7 @@ static PADDING: [u8; 9_216] = [0; _];
 /// The id of the padded ping. Other pings have the connection's age as their id.
 const PING_ID: u64 = u64::MAX;
 
-/// Sends a padded ping and waits for its pong. Releases up to 0.5.0 answer it too, but without padding.
+/// Sends a padded ping and waits for its pong.
 pub(crate) async fn check_full_packets<R, W>(
     connection: &mut EstablishedConnection<R, W>,
 ) -> Result<(), HelloError>

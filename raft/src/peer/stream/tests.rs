@@ -12,7 +12,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt, duplex, split};
 use tokio::time::{Instant, timeout};
 
 use super::*;
-use crate::peer::{Options, TrafficCounters};
+use crate::peer::{Dispute, Options, TrafficCounters};
 
 const FRAME_BYTES_MAX: usize = 1 << 20;
 
@@ -241,6 +241,58 @@ async fn handshake_succeeds_or_both_sides_learn_why_it_failed() {
         assert!(near.contains(reason) && far.contains(reason), "{near}; {far}");
     }
     assert!(!dialler_registry.is_evicted());
+}
+
+#[tokio::test]
+async fn peer_without_the_release_mark_is_asked_for_its_rules() {
+    use primitives::codec::encode;
+    for (kind, answer, is_accepted) in [
+        (FrameKind::Response, encode(&7_u16), true),
+        (FrameKind::Response, encode(&6_u16), false),
+        (FrameKind::Refusal, encode(&crate::peer::PeerRefusal::UnknownCallKind), false),
+    ] {
+        let header = FrameHeader::without_shard_or_deadline(kind, u64::MAX);
+        let frame = OutgoingFrame::new(header, SmallVec::from([Bytes::from(answer)]));
+        let (response, _) = write_to_bytes([(Priority::Urgent, frame)]).await;
+        let mut connection = EstablishedConnection {
+            node: 2,
+            instance_id: 1,
+            unregistered_peer: None,
+            is_release_known: false,
+            reader: frame_reader(&response),
+            writer: Vec::new(),
+        };
+
+        let result = check_release(&mut connection, Duration::from_secs(1)).await;
+
+        let call = read_all(&connection.writer).await.unwrap().remove(0);
+        assert_eq!((call.header.kind, &call.body[..]), (FrameKind::Call, &[8][..]));
+        assert_eq!(result.is_ok(), is_accepted);
+        if let Err(error) = result {
+            assert!(error.to_string().starts_with("node 2 runs a release before 0.7.0"), "{error}");
+            assert_eq!(error.dispute(), Some(Dispute::PeerOutdated));
+        }
+    }
+}
+
+#[tokio::test]
+async fn outdated_dialler_is_told_why_until_it_has_the_release_mark() {
+    let acceptor = options(2);
+    acceptor.peer_registry.set_dispute(1, Some(Dispute::PeerOutdated));
+    let mut hello = Vec::new();
+    write_probe(&mut hello, &options(1), 2).await.unwrap();
+    assert!(accept_hello(frame_reader(&hello), Vec::new(), &acceptor, None).await.is_ok());
+
+    let shard_field = 5..7;
+    hello[shard_field].fill(0);
+    let mut response = Vec::new();
+    assert!(accept_hello(frame_reader(&hello), &mut response, &acceptor, None).await.is_err());
+    let rejection: HelloRejection =
+        primitives::codec::decode(&read_all(&response).await.unwrap()[0].body).unwrap();
+    assert!(
+        rejection.reason.contains("upgrade every node to 0.7.0") && !rejection.is_permanent,
+        "{rejection:?}"
+    );
 }
 
 #[tokio::test]

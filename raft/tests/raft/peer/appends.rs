@@ -69,20 +69,6 @@ async fn appends_are_pipelined_up_to_limit_and_acknowledged_in_order() {
     fixture.stop().await;
 }
 
-#[tokio::test]
-async fn probe_returns_the_end_of_the_log_and_changes_nothing() {
-    let fixture = FollowerFixture::start().await;
-    let mut network = fixture.raft_client().await;
-    send_appends_and_collect(&mut network, single_append_stream(append_request(0..3, 10))).await;
-
-    for _ in 0..2 {
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        let end = fixture.leader_peer_pool.fetch_log_end(FOLLOWER, HOSTED_SHARD, deadline).await.unwrap();
-        assert_eq!(end, (leader_vote(TERM), Some(log_id(2))));
-    }
-    fixture.stop().await;
-}
-
 /// Returns an append without entries that marks entry 0 as committed.
 fn commit_only_append() -> AppendEntriesRequest<RaftTypes> {
     AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append_request(1..1, 0) }

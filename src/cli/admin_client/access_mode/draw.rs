@@ -99,7 +99,6 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
             group.connection.call_and_print(request, display::format_clusters).await
         }
         Command::Exclude { group, buyers, domains } => {
-            // Servers up to 0.5.0 refuse `domains`.
             let body = ExclusionBody {
                 buyer_ids: Some(buyers.clone()),
                 domains: (!domains.is_empty()).then_some(domains),

@@ -137,12 +137,6 @@ async fn probe(node: &Address, check_path: &str, connection: &ConnectionArgs) ->
     let url = &node.url;
     let api = ApiClient::new(slice::from_ref(url), None, connection.ca.as_deref())?;
     match tokio::time::timeout(PROBE_TIMEOUT, api.call(ApiRequest::get(check_path.to_owned()))).await {
-        // An older node takes a list of names for one invalid name.
-        Ok(Err(Error::Refused { status: 400, detail, .. })) if !detail.contains("X-Forwarded-Uri") => {
-            return Err(Error::Usage(format!(
-                "{url} cannot check several gates at once; upgrade the nodes first"
-            )));
-        }
         Ok(Err(Error::Refused { status: 400, .. })) => {}
         Ok(Err(Error::Refused { status: 404, .. })) => {
             return Err(Error::Usage(format!(

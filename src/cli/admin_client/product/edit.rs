@@ -90,10 +90,6 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     let flags = ProductBody { stock: args.stock, lanes: args.lanes, ..args.fields.to_request_body()? };
     let mut body = build_body(&flags, &args.fields.schedule, args.file.as_deref())?;
     let input = body.clone();
-    // Remove the read-only fields that `product show --json` prints, because older servers reject them.
-    if let Some(fields) = body.as_object_mut() {
-        fields.retain(|name, _| !product::READ_ONLY_FIELDS.contains(&name.as_str()));
-    }
 
     if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();

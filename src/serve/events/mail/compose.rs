@@ -182,11 +182,8 @@ impl Composer {
     async fn profile(&self, node: &Node) -> ShopProfile {
         let known = || self.storefront.lock().unwrap_or_else(PoisonError::into_inner);
         let query = Query::Storefront(known().revision);
-        let index = usize::from(OPERATOR_SHARD.0);
-        let version = node.replicas.shard_stats().nth(index).map(|(_, it)| it.active_state_machine_version());
-        if version >= Some(query.required_state_machine_version())
-            && let Some(Ok(ShardResponse::Storefront(view))) =
-                node.remote_cache.local_query(OPERATOR_SHARD, query).await
+        if let Some(Ok(ShardResponse::Storefront(view))) =
+            node.remote_cache.local_query(OPERATOR_SHARD, query).await
         {
             *known() = view;
         }

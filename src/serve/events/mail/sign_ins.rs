@@ -40,9 +40,6 @@ pub(super) async fn follow_revocations(node: Arc<Node>, tokens: SignInTokens) {
             tokens.update(&key, until);
             interval = REVOCATION_POLL_INTERVAL;
         }
-        if node.replicas.shard_stats().all(|(_, stats)| stats.has(Feature::CountryDomains)) {
-            tokens.fold_country_domains();
-        }
         sleep(interval).await;
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION};
+use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, OLDEST_SERVED_VERSION};
 use node::{Config, JournalRetention, NodeAttributes, RaftTiming, Role};
 
 use super::scaling_plan::{RunFocus, ScalePlan};
@@ -252,7 +252,7 @@ impl RunPlan {
             fault_interval_ms: min_interval..=min_interval * 4,
             payment_provider,
             upgrade_at_ms,
-            old_version: INITIAL_STATE_MACHINE_VERSION,
+            old_version: OLDEST_SERVED_VERSION,
             is_restored: false,
             log_segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
             log_cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
@@ -310,8 +310,12 @@ impl RunPlan {
         // A restore needs every node to be upgraded, and the checks of access lists do not model the pause.
         self.is_restored =
             self.upgrade_at_ms.is_none() && !self.has_access_sales && rng.percent_chance(RESTORE_PERCENT);
-        let newest = MAX_STATE_MACHINE_VERSION - u16::from(!self.is_restored);
-        self.old_version = *rng.choose(&Vec::from_iter(INITIAL_STATE_MACHINE_VERSION..=newest));
+        let versions = if self.is_restored {
+            INITIAL_STATE_MACHINE_VERSION..MAX_STATE_MACHINE_VERSION + 1
+        } else {
+            OLDEST_SERVED_VERSION..MAX_STATE_MACHINE_VERSION
+        };
+        self.old_version = *rng.choose(&Vec::from_iter(versions));
         self
     }
 

@@ -1,9 +1,9 @@
 // What every page shows first when something is wrong with the cluster.
 
 import type { JSX } from "preact";
+import type { ClusterProblem } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { href } from "../kit";
-import type { Finding } from "./older-nodes";
 import { OtherConsoles } from "./other-consoles";
 import { useHealth } from "./poll";
 import { findSilentFaults, type Problem, sentence } from "./problem";
@@ -52,7 +52,7 @@ export function Banner({ section }: { section: string }): JSX.Element | null {
     );
 }
 
-export function FindingNotices({ findings }: { findings: Finding[] }): JSX.Element {
+export function FindingNotices({ findings }: { findings: ClusterProblem[] }): JSX.Element {
     return (
         <>
             {findings.map(({ code, nodes, severity, cause, remedy, runbook }) => (

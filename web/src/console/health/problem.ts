@@ -1,13 +1,12 @@
 // Presents the problems that the cluster's status lists, with the sales that they stop.
 
-import type { ClusterStatus, SaleStatus, ShardStatus } from "@flashsale/client";
+import type { ClusterProblem, ClusterStatus, SaleStatus, ShardStatus } from "@flashsale/client";
 import { count, dateTime, isolate, label, plural } from "../../shared/format";
 import { nodeNames } from "../audit";
-import { type Finding, judgeOlderNode } from "./older-nodes";
 
 const LISTED_SALES = 5;
 
-type Code = Finding["code"];
+type Code = ClusterProblem["code"];
 
 /** The most specific is first. */
 const OUTAGES: Code[] = ["awaiting_voter", "no_quorum", "no_leader"];
@@ -43,23 +42,20 @@ export type Problem = {
 
 export const hasLeader = ({ leader }: Pick<ShardStatus, "leader">): boolean => typeof leader === "number";
 
-/** A missing list is not an empty one. */
-export const findingsOf = (status: ClusterStatus): Finding[] => status.problems ?? judgeOlderNode(status);
-
-function find(status: ClusterStatus | undefined, code: Code): Finding | undefined {
-    return status && findingsOf(status).find((finding) => finding.code === code);
+function find(status: ClusterStatus | undefined, code: Code): ClusterProblem | undefined {
+    return status?.problems.find((finding) => finding.code === code);
 }
 
-const isSilentFault = ({ code, severity }: Finding): boolean =>
+const isSilentFault = ({ code, severity }: ClusterProblem): boolean =>
     SILENT_FAULTS.includes(code) && severity !== "info";
 
-export const findSilentFaults = (status: ClusterStatus): Finding[] =>
-    findingsOf(status).filter(isSilentFault);
+export const findSilentFaults = (status: ClusterStatus): ClusterProblem[] =>
+    status.problems.filter(isSilentFault);
 
 /** Returns the problems that the banner leaves to the cluster page. */
-export function findMinorProblems(status: ClusterStatus): Finding[] {
+export function findMinorProblems(status: ClusterStatus): ClusterProblem[] {
     const inBanner = [...OUTAGES, ...NODE_FAULTS, ...OTHER_BANNERS];
-    return findingsOf(status).filter(
+    return status.problems.filter(
         (finding) => !inBanner.includes(finding.code) && !isSilentFault(finding),
     );
 }
@@ -114,7 +110,7 @@ function memoryShortage(status: ClusterStatus): Problem | undefined {
 
     const full = status.shards.filter(({ id }) => finding.shards.includes(id));
     const cause = `Shards that refuse new holds and queue entries: ${full.length} of ${status.shards.length}. Existing holds can still be paid.`;
-    const absent = findingsOf(status).filter(({ code }) => code === "node_unreachable");
+    const absent = status.problems.filter(({ code }) => code === "node_unreachable");
     return {
         tone: "danger",
         name: "No room for holds",
@@ -124,13 +120,13 @@ function memoryShortage(status: ClusterStatus): Problem | undefined {
     };
 }
 
-function adviseOnNode({ nodes, remedy }: Finding): string {
+function adviseOnNode({ nodes, remedy }: ClusterProblem): string {
     return sentence(`${nodeNames(nodes)}: ${remedy}`);
 }
 
 function nodeFault(status: ClusterStatus): Problem | undefined {
     const isDown = (id: number): boolean => status.nodes.some((node) => node.id === id && !node.reachable);
-    const faults = findingsOf(status).filter(
+    const faults = status.problems.filter(
         ({ code, nodes }) => NODE_FAULTS.includes(code) || (code === "link_down" && nodes.some(isDown)),
     );
     if (!faults.length) return undefined;

@@ -97,7 +97,7 @@ function steps(reports: SaleReport[], sale: SaleStats | undefined): Step[] {
         note: `${count(total("open"))} open, ${count(total("expired"))} expired, ${count(total("cancelled"))} cancelled`,
     });
 
-    // A product without payment has no such step, and a node of an earlier release does not report it.
+    // A product without payment has no such step.
     const paying = total("started_paying");
     if (paying > 0)
         result.push({ name: "Started paying", value: paying, note: plural(total("checkouts"), "attempt") });

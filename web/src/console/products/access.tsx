@@ -95,8 +95,7 @@ function toBody(
         offer_seconds: optional(parseDuration),
         message: optional(parseText),
     });
-    // During an upgrade, a node of 0.4.0 would refuse the field, even if it is false.
-    return { mode, ...settings, one_entry_per_mailbox: form.values.one_entry_per_mailbox || undefined };
+    return { mode, ...settings, one_entry_per_mailbox: form.values.one_entry_per_mailbox };
 }
 
 /** The products' time to pay covers winners and runners-up, whereas the draw's covers only winners. */

@@ -4,7 +4,7 @@ import type { Access, Draw, Group, Product, ProductPatch } from "@flashsale/clie
 import { client } from "../kit";
 
 export type Sale = {
-    /** It lacks the state and the totals if the node lags behind, or runs an earlier release. */
+    /** It lacks the state and the totals if the node lags behind. */
     settings: Group;
     access: Access;
     /** The products that are not archived, by position. */

@@ -74,7 +74,7 @@ function describe({ settings, access }: Sale): string {
                 return "The raffle still picks winners, unless you choose “End sale”.";
             return closes_at && !isAhead(closes_at) ? `Closed on ${dateTime(closes_at)}.` : "";
         default:
-            return "This node lags behind, or runs an earlier release.";
+            return "This node lags behind.";
     }
 }
 

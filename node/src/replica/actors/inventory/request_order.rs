@@ -61,7 +61,7 @@ impl InventoryActor {
 
     pub(super) fn start_lineup(&mut self, ctx: &mut Context<InventoryActor>) {
         // The lineup of a term that has just ended serves for this one too.
-        if self.lineup.is_some() || !self.core.engine().has(Feature::WaitedAttempts) {
+        if self.lineup.is_some() {
             return;
         }
 

@@ -105,8 +105,7 @@ impl IdempotencyKeyFence {
         let age_ms = now.since(sent_at.0).0;
         let arrived_at_ms = reading.since_boot_ms.saturating_sub(age_ms + age_ms / 500 + 2);
 
-        engine.has(Feature::WaitedAttempts)
-            && !self.is_fenced_in_term(key_hash, sent_at)
+        !self.is_fenced_in_term(key_hash, sent_at)
             && command.reservation_attempt().is_some_and(|it| engine.has_accepted_since(it, arrived_at_ms))
     }
 

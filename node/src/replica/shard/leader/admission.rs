@@ -117,6 +117,10 @@ impl<R> LeaderState<R> {
     ) {
         let engine = check.shard();
         let waiter = Waiter { reply_to, deadline: request.not_after, is_minimal: *request.is_minimal };
+        if !engine.can_serve() {
+            return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+        }
+
         let proposal = match request.op {
             // The other lanes would take this lane's stock as proof that the product is sold out.
             ShardOp::Query(engine::Query::Lane(_)) if self.refusals.has_overdue_timers() => {
@@ -132,9 +136,6 @@ impl<R> LeaderState<R> {
 
         let command = &proposal.command;
         let key = proposal.key_fingerprint.as_ref();
-        if !engine.is_initialized() {
-            return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
-        }
         if command.required_state_machine_version() > engine.state_machine_version() {
             return self.refuse(ctx, key, SmallVec::from([waiter]), &Refusal::NotReady);
         }

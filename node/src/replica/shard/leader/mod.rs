@@ -24,7 +24,8 @@ pub(crate) mod proposer;
 mod stock_claims;
 pub(super) mod stock_lane_shortage;
 
-use engine::{Command, IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis};
+use engine::command::UpgradeStateMachine;
+use engine::{Command, IdempotencyFingerprint, OLDEST_SERVED_VERSION, Proposal, Refusal, Shard, UnixMillis};
 
 pub(super) use self::admission::Arrival;
 use self::inflight_batches::{PendingProposal, ProposalMeta};
@@ -160,7 +161,7 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Queues the commands that initialize the shard, if it needs them and they are not on their way.
+    /// Queues the commands that the shard needs before it can serve, unless they are on their way.
     pub(super) fn maybe_init_shard(
         &mut self,
         engine: &Shard,
@@ -168,11 +169,20 @@ impl<R> LeaderState<R> {
         secret: ShardSecret,
         repeats: &[Command],
     ) {
-        if !self.is_ready || engine.is_initialized() || !self.pipeline.is_empty() {
+        if !self.is_ready || engine.can_serve() || !self.pipeline.is_empty() {
             return;
         }
 
-        for init in engine.init_commands(secret.0, repeats) {
+        let mut commands =
+            if engine.is_initialized() { Vec::new() } else { engine.init_commands(secret.0, repeats) };
+        // This waits for no other node, because peers that lack these rules are refused.
+        if engine.state_machine_version() < OLDEST_SERVED_VERSION {
+            let upgrade = UpgradeStateMachine { version: OLDEST_SERVED_VERSION };
+            let after_init = commands.len().min(1);
+            commands.insert(after_init, Command::UpgradeStateMachine(upgrade));
+        }
+
+        for init in commands {
             let meta = ProposalMeta {
                 waiter: None,
                 claim: None,
@@ -190,7 +200,10 @@ impl<R> LeaderState<R> {
         reading: ClockReading,
     ) -> Option<RefusalContext<'a, R>> {
         let now = self.now(reading);
-        if self.refusals.check_overdue_timers(engine, now) || !self.pipeline.tracks_all_attempts() {
+        if self.refusals.check_overdue_timers(engine, now)
+            || !self.pipeline.tracks_all_attempts()
+            || !engine.can_serve()
+        {
             return None;
         }
 

@@ -171,10 +171,7 @@ impl Drafts {
             return Some(index);
         }
 
-        // A leader of an older release can verify only these two.
-        let is_supported = engine.has(Feature::CrowdRounds)
-            || matches!(refusal, Refusal::SoldOut { .. } | Refusal::SaleNotStarted { .. });
-        if !is_supported || !engine.is_crowd_refusal(product, without_line(refusal)) {
+        if !engine.is_crowd_refusal(product, without_line(refusal)) {
             return None;
         }
 
@@ -280,10 +277,6 @@ impl<R> RefusalContext<'_, R> {
             };
             let exceptions = Vec::from_iter((0..draft.key_hashes.len()).filter(is_exception));
 
-            // A follower of an older release cannot read exceptions, so the whole draft is declined.
-            if !exceptions.is_empty() && !engine.has(Feature::CrowdRounds) {
-                continue;
-            }
             verdict.confirmed[index] = true;
             let positions = exceptions.iter().map(|&attempt| DraftPosition { draft: index, attempt });
             verdict.extension.exceptions.extend(positions);

@@ -156,19 +156,8 @@ async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<u64
     match &planned.action {
         ImportAction::Unchanged => {}
         ImportAction::Create { product } => {
-            let create = async |product: &Value| {
-                let request = ApiRequest::put(&path, product).header("If-None-Match", "*");
-                write_conditionally(api, request, &path, product).await
-            };
-            match create(product).await {
-                // A server before 0.4.0 does not know the field.
-                Err(Error::Refused { status: 400, detail, .. }) if detail.contains("`position`") => {
-                    let mut fields = product.as_object().cloned().unwrap_or_default();
-                    fields.remove("position");
-                    create(&fields.into()).await?;
-                }
-                result => result?,
-            }
+            let request = ApiRequest::put(&path, product).header("If-None-Match", "*");
+            write_conditionally(api, request, &path, product).await?;
         }
         ImportAction::Update { revision, patch, adjustment, .. } => {
             if let Some(patch) = patch {
