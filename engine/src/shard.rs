@@ -10,6 +10,7 @@ mod attempt_check;
 mod cancellation;
 mod commands;
 mod context;
+mod dispatch;
 mod group_features;
 mod hold_run;
 mod holds;
@@ -26,6 +27,7 @@ mod reports;
 mod responses;
 mod saga;
 mod sale_settings;
+mod shared;
 mod sign_in;
 mod storefront;
 #[cfg(test)]
@@ -36,9 +38,9 @@ use std::collections::BTreeMap;
 
 pub use access::DrawSnapshot;
 pub use attempt_check::AttemptCheck;
-pub use commands::claims::{Availability, LimitClaim, UncommittedStockClaim};
 use past_refusals::ChangeTimes;
 pub use prefetch::PREFETCH_LOOKUP_COUNT;
+pub use shared::claims::{Availability, LimitClaim, UncommittedStockClaim};
 
 use crate::state::access::access_codes::AccessCodes;
 use crate::state::access::access_store::Access;

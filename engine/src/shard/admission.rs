@@ -5,8 +5,8 @@
 //! log can still take the units.
 
 use super::Shard;
-use super::commands::claims::Availability;
-use super::commands::reservation_checks;
+use super::shared::claims::Availability;
+use super::shared::reservation_checks;
 use crate::containers::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::products::product::Product;

@@ -3,7 +3,7 @@
 use super::context::{ApplyContext, HandlerResult};
 use super::hold_run::HoldRun;
 use super::prefetch::PREFETCH_LOOKUP_COUNT;
-use super::{Shard, commands, recovery};
+use super::{Shard, dispatch, recovery};
 use crate::types::command::Command;
 use crate::types::{ApplyOutcome, Batch, CommandSuccess, Event, Feature, Proposal, Refusal};
 
@@ -128,7 +128,7 @@ impl Shard {
             buyer_hash,
             ..ApplyContext::new(self, events)
         };
-        let run = if has_overdue_holds { run_beside_overdue_holds } else { commands::run };
+        let run = if has_overdue_holds { run_beside_overdue_holds } else { dispatch::run };
         let outcome = match run(&mut ctx, &proposal.command) {
             Ok((success, idempotency_target)) => {
                 ctx.record_result(&success, idempotency_target);
@@ -157,6 +157,6 @@ fn run_beside_overdue_holds(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
     }
 
     ctx.fire_overdue_timers_of(command);
-    commands::run(ctx, command)
+    dispatch::run(ctx, command)
         .map_err(|refusal| if refusal.depends_on_holds() { Refusal::NotReady } else { refusal })
 }

@@ -2,8 +2,9 @@
 //! product's checks run once for each run of such attempts.
 
 use super::Shard;
-use super::commands::claims::Availability;
-use super::commands::reservation_checks::{self, BuyerLookup};
+use super::shared::claims::Availability;
+use super::shared::reservation_checks;
+use super::shared::reservation_checks::BuyerLookup;
 use crate::state::access::admitted_filter::unkeyed_hash;
 use crate::types::Refusal;
 use crate::types::access::AccessModeKind;

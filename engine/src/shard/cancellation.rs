@@ -7,8 +7,9 @@
 use std::ops::Bound;
 
 use super::Shard;
-use super::commands::{change_status, refund};
 use super::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use super::shared::product::archive;
+use super::shared::refund;
 use crate::containers::StorageSlot;
 use crate::state::orders::order::Order;
 use crate::state::orders::saga::Saga;
@@ -16,7 +17,6 @@ use crate::state::products::cancellations::{Cancellation, RecordId};
 use crate::types::archive::ArchiveFile;
 use crate::types::cancellation::{AttentionReason, CancellationView};
 use crate::types::command::Refund;
-use crate::types::limits::CANCELLATION_STEPS_PER_BATCH;
 use crate::types::operator::Activity;
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, ReservationStatus};
 use crate::types::{EventPayload, Feature, GroupId, InvalidField, OrderId, RefundId, Refusal};
@@ -47,7 +47,7 @@ pub(super) fn cancel_sale(ctx: &mut ApplyContext<'_>, group: &GroupId) -> Handle
     for slot in slots {
         let product = ctx.shard.products.at(slot);
         if !product.archived {
-            change_status::archive(ctx, slot);
+            archive(ctx, slot);
         } else if product.lane.is_some() {
             // The other lanes learn of the new round with the product's terms.
             ctx.shard.products.mark_for_lane_sync_mut(slot);

@@ -12,13 +12,14 @@ use std::ops::RangeInclusive;
 use smallvec::SmallVec;
 
 use super::Shard;
-use super::commands::reservation_checks;
 use super::context::ApplyContext;
+use super::shared::reservation_checks;
 use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::state::buyers::purchase_limit_usage::UsageKey;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::optional_fields::OptionalFields;
-use crate::state::products::stock::{self, StockCounter};
+use crate::state::products::stock;
+use crate::state::products::stock::StockCounter;
 use crate::state::reservation::Reservation;
 use crate::state::state_hash;
 use crate::state::timers::TimerKey;

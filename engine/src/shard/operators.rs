@@ -1,7 +1,7 @@
 //! Records operators' changes, and creates and revokes their credentials.
 
+use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use super::{Shard, commands};
 use crate::types::limits::{
     RECORD_RETENTION, STAFF_TOKENS_MAX, STAFF_TOKENS_PER_PAGE, VALID_STAFF_TOKENS_MAX,
 };
@@ -9,8 +9,12 @@ use crate::types::operator::{Activity, CredentialHash, RecordedCommand, Revocati
 use crate::types::{Command, ConflictingStatus, Money, Refusal, UnixMillis};
 
 /// Runs the command, and records its activity in the same step, so that neither exists without the other.
-pub(super) fn run_recorded(ctx: &mut ApplyContext<'_>, recorded: &RecordedCommand) -> HandlerResult {
-    let (success, target) = commands::run(ctx, &recorded.command)?;
+pub(super) fn run_recorded(
+    ctx: &mut ApplyContext<'_>,
+    recorded: &RecordedCommand,
+    run: fn(&mut ApplyContext<'_>, &Command) -> HandlerResult,
+) -> HandlerResult {
+    let (success, target) = run(ctx, &recorded.command)?;
     let shard = &mut *ctx.shard;
     let mut activity = recorded.activity.clone();
     if let IdempotencyTarget::Refund(slot) = target {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Shard;
-use super::commands::claims::{product_hash, quota_claims};
+use super::shared::claims::{product_hash, quota_claims};
 use crate::containers::{StorageSlot, hashing};
 use crate::state::access::access_codes::index_hash;
 use crate::types::UnixMillis;

@@ -5,8 +5,9 @@
 //! no buyer gets units, no reservation times out, and the payment provider is only read.
 
 use super::Shard;
-use super::commands::{stock_lanes, upgrade_state_machine};
 use super::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use super::shared::activation::activate;
+use super::shared::product::{add_lane, copy_terms};
 use crate::containers::hashing;
 use crate::lanes::LaneReset;
 use crate::state::orders::saga::PaymentAttempt;
@@ -77,7 +78,7 @@ impl Shard {
         // A snapshot of version 1 has undelivered events, which the upgrade drops. It is upgraded only after
         // the node has loaded them.
         if self.has(Feature::Journal) {
-            upgrade_state_machine::activate(self, RESTORED_VERSION);
+            activate(self, RESTORED_VERSION);
         }
         // The register describes the old cluster's nodes, and the new cluster may reuse an earlier name.
         self.set_cas_value(CasRegister::default());
@@ -96,7 +97,7 @@ impl Shard {
         let Some(hash_key) = self.hash_key else { return };
         let LaneReset { shared_state, other_lanes } = reset;
         let slot = self.products.find(&hash_key, &shared_state.product);
-        let slot = slot.unwrap_or_else(|| stock_lanes::add_lane(self, &hash_key, index, shared_state));
+        let slot = slot.unwrap_or_else(|| add_lane(self, &hash_key, index, shared_state));
         let stock = self.products.at(slot).stock;
         let total = stock.held + stock.sold;
         let mut lane = Lane::new(index, shared_state.terms.lane_count);
@@ -111,7 +112,7 @@ impl Shard {
         }
         self.products.set_lane(slot, lane);
         self.products.mark_changed_mut(slot).set_stock(Stock { total, available: 0, ..stock });
-        stock_lanes::copy_terms(self, slot, shared_state);
+        copy_terms(self, slot, shared_state);
         self.products.flush_digests(&mut self.digest);
     }
 
@@ -170,7 +171,7 @@ impl Shard {
             _ => None,
         });
         let Some(secret) = secret else { return false };
-        upgrade_state_machine::activate(self, RESTORED_VERSION);
+        activate(self, RESTORED_VERSION);
         let due_at = batch.now.max(self.now).after(RESTORED_PAYMENT_GRACE);
         self.change_recovery(|recovery| {
             recovery.restore_id = derive_id(&secret);

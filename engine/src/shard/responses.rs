@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::Shard;
-use super::commands::erase_buyer;
+use super::shared::erasure_checks::check_erasable;
 use crate::containers::StorageSlot;
 use crate::state::orders::saga::Saga;
 use crate::types::sign_in::SignInOutcome;
@@ -215,7 +215,7 @@ impl Shard {
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => {
-                return erase_buyer::check_erasable(self, buyer).map(|()| ShardResponse::Empty);
+                return check_erasable(self, buyer).map(|()| ShardResponse::Empty);
             }
         };
 

@@ -5,6 +5,7 @@ use super::{access_mode, conflict_refusal, draw, draw_entrants, gate, queue, wai
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
+use crate::shard::shared::cancel::cancel_hold;
 use crate::state::access::access_list::{AccessEntry, AccessKind, EntryDetails, PriorityTier};
 use crate::types::access::{
     AccessCommand, AccessConflict, AccessListId, AccessListName, EntryStatus, JoinRequest,
@@ -221,7 +222,7 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
 fn leave(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, name: &AccessListName) -> Result<(), Refusal> {
     let slot = ctx.shard.plan_leave(buyer, name)?;
     if let Some(hold) = waitlist::offer_to_cancel(ctx.shard, slot)? {
-        crate::shard::commands::cancel::cancel_hold(ctx, hold)?;
+        cancel_hold(ctx, hold)?;
     }
 
     if draw_entrants::must_remember(ctx.shard, slot) {

@@ -8,8 +8,9 @@ use super::commands::{EntryPosition, JoinPlan};
 use super::{IMMEDIATELY, conflict_refusal, draw_entrants, queue};
 use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
-use crate::shard::commands::{reservation_checks, reserve};
 use crate::shard::context::ApplyContext;
+use crate::shard::shared::reservation_checks;
+use crate::shard::shared::reserve::reserve_on_behalf;
 use crate::state::access::access_list::{AccessList, PriorityTier};
 use crate::state::access::access_store::ListSchedule;
 use crate::state::access::waiting_buyers::Waiter;
@@ -299,8 +300,7 @@ impl ApplyContext<'_> {
         let duration = hold_duration.or(product.details.offer_duration);
         let duration = duration.unwrap_or_else(|| self.shard.default_offer_duration(entry.product));
         let duration = duration.min(product.terms.payment_mode.hold_duration_max());
-        let hold =
-            reserve::reserve_on_behalf(self, entry.product, &entry.buyer, entry.quantity, duration).ok()?;
+        let hold = reserve_on_behalf(self, entry.product, &entry.buyer, entry.quantity, duration).ok()?;
         let reservation_id = self.shard.reservations.at(hold).id;
         self.shard.change_entry(entry_slot, |entry| {
             entry.status = status;

@@ -1,13 +1,13 @@
 //! Abandons a checkout: a payment that the shop collects itself, outside flashsale. The reservation returns
 //! to `Held`, or expires if its expiry time has passed.
 
-use super::order;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::shard::shared::order;
 use crate::types::CommandSuccess;
 use crate::types::command::AbandonCheckout;
 use crate::types::view::ReservationStatus;
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonCheckout) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonCheckout) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
     let product = reservation.product_slot;

@@ -7,7 +7,7 @@ use crate::types::command::AbandonPayment;
 use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{ConflictingStatus, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> HandlerResult {
     let reservation_slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let status = ctx.shard.reservations.at(reservation_slot).status;
     ctx.check_idempotency_key_unused()?;

@@ -12,7 +12,7 @@ use crate::types::limits::STOCK_MAX;
 use crate::types::view::Adjustment;
 use crate::types::{CommandSuccess, EventPayload, InvalidField, Refusal, Stock};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerResult {
     let AdjustStock { id, product, delta, reason } = command.clone();
     let stock_change = StockChange::Delta(delta);
     change_stock(
@@ -29,7 +29,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerR
     )
 }
 
-pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> HandlerResult {
+pub(in crate::shard) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if matches!(command.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > STOCK_MAX) {
         return Err(Refusal::Invalid(InvalidField::Delta));

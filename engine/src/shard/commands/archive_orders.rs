@@ -17,7 +17,7 @@ use crate::types::{ConflictingStatus, OrderId, Refusal};
 /// The refusal of a command that does not match the current orders or archive files.
 const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictingStatus::ArchiveChanged);
 
-pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders) -> HandlerResult {
+pub(in crate::shard) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
@@ -116,7 +116,7 @@ fn release_unused_memory(shard: &mut Shard) {
     shard.timers.release_unused_memory();
 }
 
-pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) -> HandlerResult {
+pub(in crate::shard) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
@@ -180,7 +180,7 @@ fn add_restored_order(
 
 /// Replaces a file with a new version that omits the orders that were restored to memory. Their positions are
 /// left empty.
-pub(super) fn rewrite_file(ctx: &mut ApplyContext<'_>, id: ArchiveFileId) -> HandlerResult {
+pub(in crate::shard) fn rewrite_file(ctx: &mut ApplyContext<'_>, id: ArchiveFileId) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;

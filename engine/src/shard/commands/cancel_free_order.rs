@@ -1,14 +1,14 @@
 //! Lets a buyer give a free order back. It is a refund of nothing with a restock, which consumers already handle.
 
-use super::refund;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::shard::shared::refund;
 use crate::state::orders::order::Order;
 use crate::types::command::{CancelFreeOrder, Refund};
 use crate::types::limits::CANCELLED_FREE_ORDERS_MAX;
 use crate::types::{CommandSuccess, ConflictingStatus, Feature, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrder) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrder) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.find_order(command.order, command.buyer.as_ref()).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;

@@ -9,7 +9,7 @@ use crate::types::command::{ChangeGroup, GroupChange};
 use crate::types::view::GroupSummary;
 use crate::types::{CommandSuccess, InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
 
     let GroupChange { paused, opens_at, closes_at } = command.change;

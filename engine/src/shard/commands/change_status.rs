@@ -1,12 +1,12 @@
 //! Pauses, resumes or archives a product. Existing reservations are not affected.
 
 use super::product_edit;
-use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::shard::shared::product::archive;
+use crate::types::ProductId;
 use crate::types::command::StatusChange;
-use crate::types::{Feature, ProductId};
 
-pub(super) fn run(
+pub(in crate::shard) fn run(
     ctx: &mut ApplyContext<'_>,
     product_id: &ProductId,
     change: StatusChange,
@@ -32,13 +32,4 @@ pub(super) fn run(
         ctx.emit_product_event(slot);
     }
     product_edit::product_result(ctx, slot, false)
-}
-
-pub(in crate::shard) fn archive(ctx: &mut ApplyContext<'_>, slot: StorageSlot) {
-    ctx.shard.products.clear_sale_timers(slot);
-    ctx.shard.products.mark_for_lane_sync_mut(slot).archived = true;
-    if ctx.shard.has(Feature::Archive) {
-        ctx.shard.products.record_archive_time(slot, ctx.shard.now);
-    }
-    ctx.emit_product_event(slot);
 }

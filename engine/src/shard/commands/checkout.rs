@@ -2,13 +2,14 @@
 //! from the reservation's expiry, not from the checkout time. A buyer therefore cannot keep the reserved
 //! units longer by checking out again.
 
-use super::{cancel, order};
+use super::cancel;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::shard::shared::order;
 use crate::types::CommandSuccess;
 use crate::types::command::Checkout;
 use crate::types::view::ReservationStatus;
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Checkout) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Checkout) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
     let product = reservation.product_slot;

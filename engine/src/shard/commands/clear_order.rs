@@ -5,7 +5,11 @@ use crate::types::marks::ClearableReason;
 use crate::types::{CommandSuccess, OrderId, Refusal};
 
 /// Changes nothing if the order lacks the reason, so a warning that comes later still holds the order back.
-pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, reason: ClearableReason) -> HandlerResult {
+pub(in crate::shard) fn run(
+    ctx: &mut ApplyContext<'_>,
+    id: OrderId,
+    reason: ClearableReason,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;

@@ -1,12 +1,14 @@
 //! Turns a reservation into an order after an external payment. The merchant collects such a payment itself,
 //! instead of through this server's payment provider.
 
-use super::order::{self, OrderPayment};
-use super::{edit_reservation, reservation_checks, reserve};
+use super::edit_reservation;
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::shard::shared::order::OrderPayment;
+use crate::shard::shared::reserve::insert_reservation;
+use crate::shard::shared::{order, reservation_checks};
 use crate::state::optional_fields::SaleExtension;
 use crate::state::orders::order::Order;
 use crate::state::products::stock::StockCounter;
@@ -20,7 +22,7 @@ use crate::types::{
     ReservationId, UnixMillis,
 };
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let replacement = ctx.shard.reservations.at(slot).optional.sale().replacement;
     let slot = replacement.and_then(|id| ctx.shard.reservations.find(id)).unwrap_or(slot);
@@ -128,7 +130,7 @@ fn replace_expired(
         reservation_checks::check_reservable(ctx.shard, &attempt, product, buyer)?;
         order::check_required_extra_charges_set(ctx.shard, hold)?;
         order::check_order_id_unused(ctx.shard, command.order)?;
-        reserve::insert_reservation(ctx, &request, product, buyer, StockCounter::Sold)
+        insert_reservation(ctx, &request, product, buyer, StockCounter::Sold)
     })?;
     ctx.shard.change_reservation(slot, |new| {
         let code = new.optional.sale().code;

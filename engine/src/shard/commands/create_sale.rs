@@ -13,7 +13,7 @@ use crate::types::limits::{NEW_SALE_PRODUCTS_MAX, PRODUCTS_PER_SHARD};
 use crate::types::sale::{CreateSale, NewProduct, SaleSettings, SaleView};
 use crate::types::{CommandSuccess, ConflictingStatus, GroupFeature, InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &CreateSale) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &CreateSale) -> HandlerResult {
     let CreateSale { group, products, settings, mode } = command;
     ctx.check_operator_idempotency_key_limit()?;
     validate(command)?;

@@ -8,7 +8,7 @@ use crate::types::{
     OrderNote, Refusal,
 };
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(slot);
@@ -46,7 +46,11 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
     Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
 }
 
-pub(super) fn set_note(ctx: &mut ApplyContext<'_>, id: OrderId, note: Option<&OrderNote>) -> HandlerResult {
+pub(in crate::shard) fn set_note(
+    ctx: &mut ApplyContext<'_>,
+    id: OrderId,
+    note: Option<&OrderNote>,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;

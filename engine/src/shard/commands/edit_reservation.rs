@@ -1,11 +1,12 @@
 //! Changes the quantity, lines, metadata, deadline or charges of a hold. The unit prices stay, and a refused edit
 //! leaves the hold as it was. Unless the shop has set charges, each edit applies the group's rates again.
 
-use super::{cart_edit, reservation_checks};
+use super::cart_edit;
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::shard::shared::reservation_checks;
 use crate::state::InvariantViolation;
 use crate::state::access::access_codes::CodeUse;
 use crate::state::optional_fields::{OptionalFields, OriginalHold, PurchaseDetails, SaleRecord};
@@ -20,7 +21,7 @@ use crate::types::{
     Refusal, UnixMillis,
 };
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
     let lookup_result = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref());
     ctx.check_buyer_idempotency_key_limit(
         lookup_result.as_ref().ok().map(|&slot| ctx.shard.reservations.at(slot).buyer_slot),

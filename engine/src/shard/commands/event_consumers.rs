@@ -7,7 +7,7 @@ use crate::types::limits::EVENT_CONSUMERS_MAX;
 use crate::types::{ConsumerName, Feature, InvalidField, Refusal};
 
 /// Registers a consumer, which receives all later events. An existing consumer keeps its cursor.
-pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
+pub(in crate::shard) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let is_new = ctx.shard.consumer_cursor(consumer).is_none();
     if is_new && ctx.shard.consumers().count() >= EVENT_CONSUMERS_MAX {
@@ -30,7 +30,10 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
 
 /// Advances a consumer's cursor. An acknowledgement never moves the cursor back, so acknowledged events are
 /// not redelivered. An acknowledgement from before the latest [`replay`] is ignored.
-pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &AcknowledgeEvents) -> HandlerResult {
+pub(in crate::shard) fn acknowledge(
+    ctx: &mut ApplyContext<'_>,
+    command: &AcknowledgeEvents,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if command.sequence > ctx.shard.event_sequence {
         return Err(Refusal::Invalid(InvalidField::Sequence));
@@ -44,7 +47,7 @@ pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &AcknowledgeEvent
 }
 
 /// Moves a consumer's cursor in either direction, and invalidates the acknowledgements that are in flight.
-pub(super) fn replay(
+pub(in crate::shard) fn replay(
     ctx: &mut ApplyContext<'_>,
     ReplayEvents { consumer, sequence }: &ReplayEvents,
 ) -> HandlerResult {
@@ -63,7 +66,7 @@ pub(super) fn replay(
 }
 
 /// Removes a consumer, so that events are no longer retained for it.
-pub(super) fn unsubscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
+pub(in crate::shard) fn unsubscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.shard.consumer_cursor(consumer).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;

@@ -6,7 +6,7 @@ use crate::types::command::InitShard;
 /// Stores the secret key with which the shard hashes client input, unless the shard already has one. The key
 /// that a leader proposes may therefore be ignored, so the leader must read the actual key back from the
 /// shard.
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     ctx.shard.hash_key.get_or_insert(command.secret);

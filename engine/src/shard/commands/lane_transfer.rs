@@ -14,7 +14,7 @@ use crate::types::limits::STOCK_MAX;
 use crate::types::{ConflictingStatus, InvalidField, Refusal, Stock};
 
 /// Moves the units from the source lane's stock into transit. They can be sold again after [`receive`].
-pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
+pub(in crate::shard) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
     let (slot, destination_link) = validate_and_find_link(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number <= destination_link.last_sent_number {
         return if conflicts_with_pending_transfer(transfer, &destination_link) {
@@ -41,7 +41,7 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Handl
 }
 
 /// Adds the units to the destination lane.
-pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
+pub(in crate::shard) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
     let (slot, source_link) = validate_and_find_link(ctx, transfer, transfer.to, transfer.from)?;
     if transfer.number <= source_link.last_received_number {
         return OK_NO_RESPONSE;
@@ -63,7 +63,7 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Ha
 }
 
 /// Clears the source lane's in-transit units after they have arrived.
-pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
+pub(in crate::shard) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
     let (slot, destination_link) = validate_and_find_link(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number > destination_link.last_sent_number
         || conflicts_with_pending_transfer(transfer, &destination_link)

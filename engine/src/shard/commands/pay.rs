@@ -1,21 +1,20 @@
 //! Starts a payment for a reservation through the payment provider. Retrying a payment cannot keep the units
 //! reserved for longer, because their release deadline is fixed when the reservation is created.
 
-use super::{cancel, order, reservation_checks};
+use super::cancel;
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::shard::shared::{order, reservation_checks};
 use crate::state::orders::saga::{AttemptSettings, PaymentAttempt};
 use crate::state::reservation::Reservation;
-use crate::types::ProductName;
 use crate::types::command::Pay;
-
 use crate::types::saga::{IntentOptions, IntentOptionsExtension, PaymentParams};
 use crate::types::view::ReservationStatus;
-use crate::types::{CommandSuccess, ConflictingStatus, Feature, OrderId, PaymentMode, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, Feature, OrderId, PaymentMode, ProductName, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
     let product_slot = reservation.product_slot;

@@ -6,7 +6,7 @@ use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::Refusal;
 use crate::types::command::ProviderEvent;
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
     let event_hash = hashing::hash_text(&hash_key, &command.event);

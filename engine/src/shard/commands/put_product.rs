@@ -20,11 +20,11 @@ struct SaveOptions<'a> {
     paused: Option<bool>,
 }
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PutProduct) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &PutProduct) -> HandlerResult {
     put(ctx, command, SaveOptions::default())
 }
 
-pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> HandlerResult {
+pub(in crate::shard) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> HandlerResult {
     put(ctx, &command.put, SaveOptions { details: Some(&command.details), paused: command.paused })
 }
 

@@ -7,7 +7,7 @@ use crate::types::saga::{ObservedPayment, PaymentTaskReport, ProviderResult};
 use crate::types::view::OrderStatus;
 use crate::types::{ConflictingStatus, OrderId, RefundId, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if let ProviderResult::PaymentObserved(payment) = &command.result {
         return apply_sync_result(ctx, command, payment.order, Some(payment));

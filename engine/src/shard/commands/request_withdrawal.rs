@@ -3,7 +3,11 @@
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::{BuyerId, CommandSuccess, ConflictingStatus, EventPayload, OrderId, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, buyer: Option<&BuyerId>) -> HandlerResult {
+pub(in crate::shard) fn run(
+    ctx: &mut ApplyContext<'_>,
+    id: OrderId,
+    buyer: Option<&BuyerId>,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.find_order(id, buyer).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;

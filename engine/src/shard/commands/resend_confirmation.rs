@@ -4,7 +4,7 @@ use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::view::CaptureStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, EventPayload, OrderId, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, id: OrderId) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;

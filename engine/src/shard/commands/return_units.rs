@@ -7,7 +7,7 @@ use crate::types::command::ReturnUnits;
 use crate::types::view::{CaptureStatus, ReturnView, ReturnViewExtension};
 use crate::types::{CommandSuccess, ConflictingStatus, EventPayload, Feature, InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(order_slot);

@@ -6,7 +6,7 @@ use crate::types::command::CasRegister;
 use crate::types::limits::CAS_REGISTER_BYTES_MAX;
 use crate::types::{InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, new_register: &CasRegister) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, new_register: &CasRegister) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if new_register.value.len() > CAS_REGISTER_BYTES_MAX {
         return Err(Refusal::Invalid(InvalidField::CasRegister));

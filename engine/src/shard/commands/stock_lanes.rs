@@ -4,17 +4,15 @@
 //! report their counts of held and sold units to lane 0.
 
 use super::{product_edit, put_product};
-use crate::containers::StorageSlot;
-use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::shard::shared::product::{add_lane, copy_terms};
 use crate::state::products::product::Product;
-use crate::state::products::stock_lane::Lane;
-use crate::types::lane::{LaneUsage, SharedProductState, SyncLane};
-use crate::types::{InvalidField, ProductId, Refusal, Stock};
+use crate::types::lane::{LaneUsage, SyncLane};
+use crate::types::{InvalidField, ProductId, Refusal};
 
 /// Creates or updates a lane other than lane 0 with the terms from lane 0. Buyers need every lane of an
 /// existing product, so this ignores the shard's limit on the number of products.
-pub(super) fn sync_terms(
+pub(in crate::shard) fn sync_terms(
     ctx: &mut ApplyContext<'_>,
     SyncLane { lane, shared_state }: &SyncLane,
 ) -> HandlerResult {
@@ -41,38 +39,8 @@ pub(super) fn sync_terms(
     OK_NO_RESPONSE
 }
 
-/// Adds a lane without stock.
-pub(in crate::shard) fn add_lane(
-    shard: &mut Shard,
-    hash_key: &[u8; 16],
-    index: u16,
-    source: &SharedProductState,
-) -> StorageSlot {
-    let product = Product::new(source.product.clone(), source.terms.clone(), source.created_at);
-    let slot = shard.products.add(hash_key, Product { stock: Stock::default(), ..product });
-    shard.products.set_lane(slot, Lane::new(index, source.terms.lane_count));
-    slot
-}
-
-pub(in crate::shard) fn copy_terms(shard: &mut Shard, slot: StorageSlot, source: &SharedProductState) {
-    let now = shard.now;
-    let products = &mut shard.products;
-    products.clear_sale_timers(slot);
-    let product = products.mark_changed_mut(slot);
-    product.revise(source.terms.clone(), source.details.clone());
-    product.revision = source.revision;
-    product.paused = source.paused;
-    product.archived |= source.archived;
-    if let Some(lane) = &mut product.lane {
-        lane.terms_version = source.sync_version;
-    }
-    products.record_archive_time(slot, now);
-    products.set_sale_timers(slot, now);
-    shard.begin_cancellation_round(slot, *source.cancellation_round);
-}
-
 /// Records the other lanes' counts in lane 0, and ignores a report about lane 0 itself.
-pub(super) fn record_usage_reports(
+pub(in crate::shard) fn record_usage_reports(
     ctx: &mut ApplyContext<'_>,
     product: &ProductId,
     reports: &[LaneUsage],

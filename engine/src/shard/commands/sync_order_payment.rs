@@ -13,7 +13,7 @@ use crate::types::{
 };
 
 /// Requests a sync of `order` on behalf of an operator.
-pub(super) fn on_operator_request(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
+pub(in crate::shard) fn on_operator_request(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(order).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
@@ -24,7 +24,10 @@ pub(super) fn on_operator_request(ctx: &mut ApplyContext<'_>, order: OrderId) ->
 
 /// Records the marks of a provider's event about a payment, and requests a sync. Ignores a duplicate of a recent
 /// event.
-pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentChanged) -> HandlerResult {
+pub(in crate::shard) fn on_provider_event(
+    ctx: &mut ApplyContext<'_>,
+    command: &PaymentChanged,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
     let slot =
@@ -47,7 +50,7 @@ pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentCha
 
 /// Records that the events of the provider account `account` have been handled up to the time `cursor`. The
 /// stored time never decreases.
-pub(super) fn advance_provider_cursor(
+pub(in crate::shard) fn advance_provider_cursor(
     ctx: &mut ApplyContext<'_>,
     account: &AccountName,
     cursor: UnixMillis,

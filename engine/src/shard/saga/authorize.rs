@@ -3,8 +3,9 @@
 use super::{InvalidTransition, TransitionResult};
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
-use crate::shard::commands::order::{self, OrderPayment};
 use crate::shard::context::ApplyContext;
+use crate::shard::shared::order;
+use crate::shard::shared::order::OrderPayment;
 use crate::state::orders::order::ProviderPayment;
 use crate::state::orders::saga::PaymentStage;
 use crate::types::marks::PaymentMarks;

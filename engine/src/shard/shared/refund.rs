@@ -62,7 +62,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> Han
 }
 
 /// Fails a refund whose outcome is unknown. If the provider makes it after all, a sync records it as a new refund.
-pub(super) fn abandon(ctx: &mut ApplyContext<'_>, order: OrderId, id: RefundId) -> HandlerResult {
+pub(in crate::shard) fn abandon(ctx: &mut ApplyContext<'_>, order: OrderId, id: RefundId) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.refunds.find(id).ok_or(Refusal::NotFound)?;
     let refund = ctx.shard.refund_view(slot);

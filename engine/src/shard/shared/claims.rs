@@ -62,10 +62,10 @@ pub struct LimitClaim {
     pub room: u64,
 }
 
-pub(super) type Claims = SmallVec<LimitClaim, 12>;
+pub(in crate::shard) type Claims = SmallVec<LimitClaim, 12>;
 
 /// Adds `claim` to `claims`, merged with one on the same limit. Returns the units that were claimed before.
-pub(super) fn add_claim(claims: &mut Claims, claim: LimitClaim) -> u32 {
+pub(in crate::shard) fn add_claim(claims: &mut Claims, claim: LimitClaim) -> u32 {
     let Some(earlier) = claims.iter_mut().find(|earlier| earlier.hash == claim.hash) else {
         claims.push(claim);
         return 0;
@@ -100,7 +100,7 @@ fn hash_of(kind: u64, number: u32) -> u64 {
 impl UncommittedStockClaim {
     /// `group` is the product group's number, or `None` if the product sets no per-buyer limit for its group.
     #[inline(always)]
-    pub(super) fn new(
+    pub(in crate::shard) fn new(
         units: u32,
         product: StorageSlot,
         group: Option<u32>,

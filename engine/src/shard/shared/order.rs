@@ -20,7 +20,7 @@ pub(in crate::shard) fn check_order_id_unused(shard: &Shard, id: OrderId) -> Res
 /// Checks that the merchant may collect this reservation's payment itself, instead of through the payment
 /// provider. Refuses if a provider payment was already attempted. Also refuses if the reservation is `Held`
 /// and its product must be paid through the provider.
-pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
+pub(in crate::shard) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product_slot);
     if shard.sagas.find(reservation.id).is_some() {
@@ -35,7 +35,10 @@ pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result
 
 /// Refuses to start a payment if the product or its group's rates require charges, and the reservation has
 /// none. The merchant's own charges replace the rates, but not the list of countries served.
-pub(super) fn check_required_extra_charges_set(shard: &Shard, hold: &Reservation) -> Result<(), Refusal> {
+pub(in crate::shard) fn check_required_extra_charges_set(
+    shard: &Shard,
+    hold: &Reservation,
+) -> Result<(), Refusal> {
     if hold.status != ReservationStatus::Held || hold.optional.has_computed_charges() {
         return Ok(());
     }

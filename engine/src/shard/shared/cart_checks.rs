@@ -15,7 +15,7 @@ use crate::types::limits::{CART_LINES_MAX, QUANTITY_MAX};
 use crate::types::{ConflictingStatus, Feature, InvalidField, LineRefusal, PaymentMode, ProductId, Refusal};
 
 /// Checks a cart's shape and that the buyer can see its products. Returns the first.
-pub(super) fn validate(shard: &Shard, cart: &Reserve) -> Result<StorageSlot, Refusal> {
+pub(in crate::shard) fn validate(shard: &Shard, cart: &Reserve) -> Result<StorageSlot, Refusal> {
     let group = cart.product.group();
     let more = cart.more_lines();
     let is_repeated =
@@ -42,13 +42,13 @@ pub(super) fn validate(shard: &Shard, cart: &Reserve) -> Result<StorageSlot, Ref
 }
 
 /// Returns whether the request's code is for `product`, even if it cannot be used now.
-pub(super) fn is_unlocked(shard: &Shard, request: &Reserve, product: &ProductId) -> bool {
+pub(in crate::shard) fn is_unlocked(shard: &Shard, request: &Reserve, product: &ProductId) -> bool {
     let code = request.code().and_then(|hash| shard.find_code(product.group(), hash));
     code.is_some_and(|(_, set)| set.terms.unlocks.contains(product))
 }
 
 /// Returns the lines of a request whose products exist.
-pub(super) fn lines_of(shard: &Shard, request: &Reserve, first: StorageSlot) -> Lines {
+pub(in crate::shard) fn lines_of(shard: &Shard, request: &Reserve, first: StorageSlot) -> Lines {
     let mut lines: Lines = SmallVec::from([(first, request.quantity)]);
     for (id, quantity) in request.more_lines() {
         lines.extend(shard.products.slot_of(id).map(|slot| (slot, *quantity)));
@@ -71,7 +71,7 @@ fn paying_line(shard: &Shard, lines: &[(StorageSlot, u32)]) -> usize {
 
 /// Moves the paying line of an accepted cart to the front, because a reservation is paid as its first product is.
 /// Returns `None` if it is there already.
-pub(super) fn with_paying_line_first(
+pub(in crate::shard) fn with_paying_line_first(
     shard: &Shard,
     cart: &Reserve,
     first: StorageSlot,
@@ -87,14 +87,14 @@ pub(super) fn with_paying_line_first(
 }
 
 /// Returns the price of `lines`.
-pub(super) fn subtotal(shard: &Shard, lines: &[(StorageSlot, u32)]) -> u64 {
+pub(in crate::shard) fn subtotal(shard: &Shard, lines: &[(StorageSlot, u32)]) -> u64 {
     let amount = |&(slot, quantity): &(_, u32)| {
         shard.products.at(slot).terms.price.amount.saturating_mul(quantity.into())
     };
     lines.iter().map(amount).fold(0, u64::saturating_add)
 }
 
-pub(super) fn check_reservable(
+pub(in crate::shard) fn check_reservable(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
     first: StorageSlot,
@@ -138,7 +138,7 @@ pub(super) fn check_reservable(
 }
 
 /// Checks that the buyer may reserve `lines` now. If that takes the request's code, returns it and its uses left.
-pub(super) fn check_access(
+pub(in crate::shard) fn check_access(
     shard: &Shard,
     request: &Reserve,
     lines: &[(StorageSlot, u32)],

@@ -1,14 +1,15 @@
 //! Routes each command to its handler.
 
-use super::{
+use super::commands::{
     abandon_checkout, abandon_payment, adjust_stock, archive_orders, cancel, cancel_free_order,
     change_product_group, change_status, checkout, clear_order, confirm, create_sale, edit_order,
     edit_reservation, erase_buyer, event_consumers, init_shard, lane_transfer, pay, provider_event, purchase,
-    put_product, refund, report_payment_task, request_withdrawal, resend_confirmation, reserve, return_units,
+    put_product, report_payment_task, request_withdrawal, resend_confirmation, reserve, return_units,
     set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
 };
-use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::shard::{
+use super::context::{ApplyContext, HandlerResult};
+use super::shared::refund;
+use super::{
     access, access_codes, cancellation, operators, quotas, recovery, reports, sale_settings, sign_in,
     storefront,
 };
@@ -17,7 +18,7 @@ use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
 /// counters are found to be inconsistent is frozen.
-pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResult {
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResult {
     match command {
         Command::InitShard(command) => init_shard::run(ctx, command),
         Command::UpgradeStateMachine(command) => upgrade_state_machine::run(ctx, command),
@@ -80,7 +81,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::CancelFreeOrder(command) => cancel_free_order::run(ctx, command),
         Command::CancelSale(group) => cancellation::cancel_sale(ctx, group),
         Command::ForceEraseBuyer(buyer) => erase_buyer::run(ctx, buyer, true),
-        Command::Recorded(recorded) => operators::run_recorded(ctx, recorded),
+        Command::Recorded(recorded) => operators::run_recorded(ctx, recorded, run),
         Command::RecordActivity(activity) => operators::record_activity(ctx, activity),
         Command::Revoke(credential, expires_at) => operators::revoke(ctx, *credential, *expires_at),
         Command::CountRefusals(counts) => reports::count_refusals(ctx, counts),

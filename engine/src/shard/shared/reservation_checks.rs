@@ -110,7 +110,7 @@ pub(in crate::shard) fn check_reservable(
 /// Checks the address and the expected total of units that cost `subtotal`. Returns whether the group's rates
 /// give them charges.
 #[inline(always)]
-pub(super) fn check_total(
+pub(in crate::shard) fn check_total(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
     product: StorageSlot,
@@ -143,7 +143,7 @@ pub(super) fn check_total(
 /// Checks that an admitted buyer can take `quantity` more units of the product now. Returns the buyer's allowances
 /// (units left under the purchase limits) for the product and for its product group.
 #[inline(always)]
-pub(super) fn check_can_take_units(
+pub(in crate::shard) fn check_can_take_units(
     shard: &Shard,
     product: StorageSlot,
     buyer: Option<StorageSlot>,
@@ -157,7 +157,7 @@ pub(super) fn check_can_take_units(
 
 /// Returns the room in a product's stock and quotas, without the units that are owed to a waitlist.
 #[inline(always)]
-pub(super) fn free_room(shard: &Shard, slot: StorageSlot) -> QuotaRoom {
+pub(in crate::shard) fn free_room(shard: &Shard, slot: StorageSlot) -> QuotaRoom {
     let product = shard.products.at(slot);
     let room =
         QuotaRoom::of_product(&product.stock, product.quota_room.and_then(|_| shard.quotas.room_for(slot)));
@@ -196,7 +196,7 @@ pub(in crate::shard) fn check_limits(
 
 /// Refuses a total that the provider cannot charge. One product of a cart is enough to check: if it has no such
 /// minimum, its own price reaches it.
-pub(super) fn check_total_min(product: &Product, total: Money) -> Result<(), Refusal> {
+pub(in crate::shard) fn check_total_min(product: &Product, total: Money) -> Result<(), Refusal> {
     match product.details.total_min.filter(|_| product.terms.payment_mode == PaymentMode::Provider) {
         Some(min) if min.currency == total.currency && total.amount < min.amount => {
             Err(Refusal::Invalid(InvalidField::TotalTooSmall { total: total.amount, min: min.amount }))
@@ -206,7 +206,7 @@ pub(super) fn check_total_min(product: &Product, total: Money) -> Result<(), Ref
 }
 
 /// Refuses a payment whose total differs from the amount that the buyer agreed to.
-pub(super) fn check_expected_amount(expected: u64, amount: u64) -> Result<(), Refusal> {
+pub(in crate::shard) fn check_expected_amount(expected: u64, amount: u64) -> Result<(), Refusal> {
     if expected == amount { Ok(()) } else { Err(Refusal::AmountMismatch { amount }) }
 }
 
@@ -228,7 +228,7 @@ pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> 
 
 /// Returns how many more units of the product the buyer may reserve, or refuses if the request exceeds that.
 #[inline(always)]
-pub(super) fn check_product_allowance(
+pub(in crate::shard) fn check_product_allowance(
     shard: &Shard,
     quantity: u32,
     product: StorageSlot,
@@ -276,7 +276,7 @@ fn product_limit_refusal(
 
 /// Checks the product's limit against all variants of its article, if the group counts them together. A leader keeps
 /// no claim on this limit, so apply can refuse an attempt that the leader proposed.
-pub(super) fn check_article_limit(
+pub(in crate::shard) fn check_article_limit(
     shard: &Shard,
     product: StorageSlot,
     buyer: Option<StorageSlot>,
@@ -307,7 +307,7 @@ pub(super) fn check_article_limit(
 /// Like [`check_product_allowance`], but for the product group's limit. Returns `None` if there is no such
 /// limit.
 #[inline(always)]
-pub(super) fn check_group_allowance(
+pub(in crate::shard) fn check_group_allowance(
     shard: &Shard,
     quantity: u32,
     product: StorageSlot,
@@ -338,7 +338,7 @@ fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>)
 /// order, also checks that the product needs no payment, or that the payment provider can charge a payment
 /// method given in the request.
 #[inline(always)]
-pub(super) fn check_conflicts(
+pub(in crate::shard) fn check_conflicts(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
     product: StorageSlot,
