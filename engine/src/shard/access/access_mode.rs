@@ -3,7 +3,8 @@
 //! Each handler returns the storage slot of one product in the group. The caller uses that product to find
 //! the group when it builds the response.
 
-use super::conflict_refusal;
+use super::lists::{check_draw_open, conflict_refusal};
+use super::queue_state::admission_interval_us;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::state::access::access_list::{AccessKind, DrawRecord, QueueRecord};
@@ -13,7 +14,8 @@ use crate::types::access::{
     QueueSettings,
 };
 use crate::types::limits::{
-    ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, HOLD_DURATION_MIN,
+    ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, DRAW_POSTPONEMENTS_MAX, EXTERNAL_HOLD_DURATION_MAX,
+    HOLD_DURATION_MAX, HOLD_DURATION_MIN,
 };
 use crate::types::{ConflictingStatus, Feature, GroupFeature, GroupId, InvalidField, Refusal, UnixMillis};
 
@@ -116,6 +118,21 @@ impl Shard {
                 self.access.change_list(id).kind = AccessKind::Cancelled;
             }
         }
+    }
+
+    /// Returns the group's draw and its closing time, if the draw is open and `mode` moves that time later.
+    pub(super) fn draw_postponed_by(
+        &self,
+        product: StorageSlot,
+        mode: &AccessMode,
+    ) -> Option<(AccessListId, UnixMillis)> {
+        let (AccessMode::Draw(new), (id, draw)) = (mode, self.draw_of(product)?) else { return None };
+        let is_postponed = self.has(Feature::DrawPostponement)
+            && check_draw_open(self, draw).is_ok()
+            && new.opens_at <= Some(self.now)
+            && new.closes_at > draw.settings.closes_at
+            && draw.earlier_closing_times.len() < DRAW_POSTPONEMENTS_MAX;
+        is_postponed.then_some((id, draw.settings.closes_at))
     }
 }
 
@@ -265,7 +282,7 @@ pub(super) fn change_queue(
 pub(super) fn set_queue_settings(shard: &mut Shard, id: AccessListId, settings: QueueSettings) {
     // If the admission rate is raised, the next admission must not wait for the old, longer interval.
     let next_admission_us_max =
-        shard.now.0.saturating_mul(1_000).saturating_add(super::queue::admission_interval_us(&settings));
+        shard.now.0.saturating_mul(1_000).saturating_add(admission_interval_us(&settings));
     shard.access.change_queue(id, |queue| {
         if queue.settings.admit_per_minute != settings.admit_per_minute {
             queue.next_admission_us = queue.next_admission_us.min(next_admission_us_max);

@@ -1,17 +1,17 @@
 //! Dispatches the commands for the three kinds of access list: queues, waitlists and draws. Also handles a
 //! buyer's request to join or leave a list.
 
-use super::{access_mode, conflict_refusal, draw, draw_entrants, gate, queue, waitlist};
+use super::entries::{JoinPlan, must_remember};
+use super::lists::check_draw_open;
+use super::{access_mode, draw, draw_entrants, gate, queue, waitlist};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::shard::shared::cancel::cancel_hold;
-use crate::state::access::access_list::{AccessEntry, AccessKind, EntryDetails, PriorityTier};
-use crate::types::access::{
-    AccessCommand, AccessConflict, AccessListId, AccessListName, EntryStatus, JoinRequest,
-};
+use crate::state::access::access_list::{AccessKind, EntryDetails};
+use crate::types::access::{AccessCommand, AccessListName, EntryStatus, JoinRequest};
 use crate::types::gate::GateAction;
-use crate::types::{BuyerId, CommandSuccess, Feature, InvalidField, Refusal, ShardResponse, UnixMillis};
+use crate::types::{BuyerId, CommandSuccess, Feature, InvalidField, Refusal, ShardResponse};
 
 pub(in crate::shard) fn run_command(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResult {
     let Some(buyer) =
@@ -68,28 +68,6 @@ fn dispatch(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResul
     Ok((CommandSuccess::Access(Box::new(view)), IdempotencyTarget::Admin))
 }
 
-/// What a valid request to join would do.
-pub(super) enum JoinPlan {
-    /// Return the buyer's existing entry.
-    ExistingEntry(StorageSlot),
-    /// Give the buyer's waitlist entry this smaller quantity.
-    LowerQuantity(StorageSlot, u32),
-    New {
-        /// `None` for a waitlist that does not exist yet.
-        list: Option<AccessListId>,
-        product: StorageSlot,
-        position: EntryPosition,
-    },
-}
-
-/// The position of a new entry.
-pub(super) enum EntryPosition {
-    /// Behind the other entries of this priority tier. A list is sorted by tier first.
-    EndOfTier(PriorityTier),
-    /// At this sort key. A queued buyer who joins a waitlist can keep the sort key of their queue entry.
-    AtSortKey(u64),
-}
-
 impl Shard {
     /// Returns the result of a buyer's command if it would change nothing, so that the leader can answer
     /// without a log entry.
@@ -133,59 +111,11 @@ impl Shard {
     fn plan_leave(&self, buyer: &BuyerId, name: &AccessListName) -> Result<StorageSlot, Refusal> {
         let slot = self.find_named_entry(name, buyer)?;
         match &self.access.list(self.access.entry(slot).list).kind {
-            AccessKind::Draw(draw) => draw::check_open(self, draw)?,
+            AccessKind::Draw(draw) => check_draw_open(self, draw)?,
             AccessKind::Waitlist => _ = waitlist::offer_to_cancel(self, slot)?,
             AccessKind::Queue(_) | AccessKind::Dropped | AccessKind::Cancelled => {}
         }
         Ok(slot)
-    }
-
-    /// Adds an entry with the status `Waiting`, and removes the buyer's earlier entry in `list`, if any.
-    /// Callers must ensure that the earlier entry has ended.
-    pub(super) fn add_waiting_entry(
-        &mut self,
-        list: AccessListId,
-        buyer: &BuyerId,
-        position: EntryPosition,
-        (product, quantity): (StorageSlot, u32),
-        details: Option<Box<EntryDetails>>,
-    ) -> StorageSlot {
-        if let Some(ended) = self.find_entry(list, buyer) {
-            self.remove_entry(ended);
-        }
-        let sort_key = match position {
-            EntryPosition::EndOfTier(tier) => tier.sort_key(self.take_entry_number(list)),
-            EntryPosition::AtSortKey(key) => key,
-        };
-        let status = EntryStatus::Waiting;
-        let deadline = UnixMillis::NEVER;
-        self.add_entry(AccessEntry {
-            buyer: buyer.clone(),
-            list,
-            sort_key,
-            status,
-            deadline,
-            product,
-            quantity,
-            details,
-        })
-    }
-
-    /// Handles a repeated join. Returns the existing entry if the product and quantity are the same, and
-    /// otherwise refuses.
-    pub(super) fn plan_repeated_join(
-        &self,
-        slot: StorageSlot,
-        product: StorageSlot,
-        quantity: u32,
-    ) -> Result<JoinPlan, Refusal> {
-        let entry = self.access.entry(slot);
-        let is_same = (entry.product, entry.quantity) == (product, quantity);
-        if is_same {
-            Ok(JoinPlan::ExistingEntry(slot))
-        } else {
-            Err(conflict_refusal(AccessConflict::EntryExists))
-        }
     }
 }
 
@@ -225,7 +155,7 @@ fn leave(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, name: &AccessListName) -> 
         cancel_hold(ctx, hold)?;
     }
 
-    if draw_entrants::must_remember(ctx.shard, slot) {
+    if must_remember(ctx.shard, slot) {
         ctx.shard.end_entry(slot, EntryStatus::Done);
     } else {
         ctx.shard.remove_entry(slot);

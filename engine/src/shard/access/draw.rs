@@ -8,8 +8,9 @@
 
 use std::collections::BTreeSet;
 
-use super::commands::{EntryPosition, JoinPlan};
-use super::{IMMEDIATELY, conflict_refusal, draw_entrants};
+use super::draw_entrants;
+use super::entries::{EntryPosition, JoinPlan};
+use super::lists::{IMMEDIATELY, check_draw_open, conflict_refusal, require_current_draw};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
@@ -26,34 +27,14 @@ pub(super) fn plan_join(
     quantity: u32,
 ) -> Result<JoinPlan, Refusal> {
     let product = shard.find_product_to_join(product, quantity)?;
-    let (id, draw) = require_current(shard, product)?;
+    let (id, draw) = require_current_draw(shard, product)?;
     draw_entrants::check_eligible(shard, id, draw, buyer)?;
     if let Some(slot) = shard.find_entry(id, buyer) {
         return shard.plan_repeated_join(slot, product, quantity);
     }
-    check_open(shard, draw)?;
+    check_draw_open(shard, draw)?;
     shard.check_can_buy(product, buyer, quantity)?;
     Ok(JoinPlan::New { list: Some(id), product, position: EntryPosition::EndOfTier(PriorityTier::Early) })
-}
-
-/// Returns the draw that sells the product.
-pub(super) fn require_current(
-    shard: &Shard,
-    product: StorageSlot,
-) -> Result<(AccessListId, &DrawRecord), Refusal> {
-    let draw = shard.draw_of(product).filter(|(_, draw)| draw.is_current_access_mode);
-    draw.ok_or_else(|| conflict_refusal(AccessConflict::Mode(shard.access_mode_of(product))))
-}
-
-/// Refuses unless the draw accepts entries now. It checks the clock, because the draw's stored phase can be
-/// out of date. A phase change is scheduled work, and each batch of commands does only a limited amount of
-/// that work.
-pub(super) fn check_open(shard: &Shard, draw: &DrawRecord) -> Result<(), Refusal> {
-    match draw.settings.opens_at {
-        Some(opens_at) if shard.now < opens_at => Err(Refusal::SaleNotStarted { opens_at }),
-        _ if shard.now < draw.settings.closes_at => Ok(()),
-        _ => Err(conflict_refusal(AccessConflict::DrawPhase(draw.progress.phase.max(DrawPhase::Closed)))),
-    }
 }
 
 pub(super) fn compute_schedule(draw: &DrawRecord, index: &AccessIndex) -> ListSchedule {

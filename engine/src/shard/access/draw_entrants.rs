@@ -2,10 +2,11 @@
 //!
 //! An excluded entry stays in its list, so that it is stored, erased and purged like any other.
 
-use super::{conflict_refusal, draw};
+use super::entries::limits_waitlists;
+use super::lists::{check_draw_open, conflict_refusal, require_current_draw};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::access::access_list::{AccessEntry, AccessKind, DrawRecord};
+use crate::state::access::access_list::{AccessEntry, DrawRecord};
 use crate::types::access::{AccessConflict, AccessField, AccessListId, EntryStatus};
 use crate::types::limits::{ADMIT_BUYERS_MAX, DOMAIN_BYTES_MAX, EXCLUDED_DOMAINS_MAX, EXCLUDED_IDS_MAX};
 use crate::types::view::ReservationStatus;
@@ -58,26 +59,6 @@ pub(super) fn check_waitlist_mailbox(
     Ok(())
 }
 
-/// Returns whether this is a waitlist entry that must outlast its usual end. Its buyer has units, and could get more
-/// under another tag as soon as the entry is gone.
-pub(super) fn must_remember(shard: &Shard, entry: StorageSlot) -> bool {
-    let entry = shard.access.entry(entry);
-    if !matches!(shard.access.list(entry.list).kind, AccessKind::Waitlist) {
-        return false;
-    }
-
-    let group = shard.purchase_limit_key(entry.product).group;
-    shard.draw_of(entry.product).is_some_and(|(_, draw)| limits_waitlists(shard, draw))
-        && entry.buyer.mailbox().is_some()
-        && shard.find_buyer(&entry.buyer).is_some_and(|buyer| shard.buyers.units_of_group(buyer, group) > 0)
-}
-
-fn limits_waitlists(shard: &Shard, draw: &DrawRecord) -> bool {
-    shard.has(Feature::DrawMailboxes)
-        && draw.is_current_access_mode
-        && draw.settings.extension.one_entry_per_mailbox
-}
-
 /// Iterates over the list's entries that share the buyer's mailbox, the excluded ones last.
 fn mailbox_entries<'s>(
     shard: &'s Shard,
@@ -101,8 +82,8 @@ pub(super) fn exclude(
         return Err(Refusal::Invalid(InvalidField::Access(AccessField::Buyers)));
     }
     let product = shard.any_product_of_group(group)?;
-    let (id, record) = draw::require_current(shard, product)?;
-    draw::check_open(shard, record)?;
+    let (id, record) = require_current_draw(shard, product)?;
+    check_draw_open(shard, record)?;
 
     let mut buyers = buyers.to_vec();
     if !domains.is_empty() {

@@ -1,15 +1,11 @@
 //! Moves a draw in time. Once it has entries, it can only close later, and only before anyone can know its result.
 
 use super::access_mode::check_first_mode;
-use super::{conflict_refusal, draw};
-use crate::containers::StorageSlot;
+use super::lists::{conflict_refusal, require_current_draw};
 use crate::shard::Shard;
-use crate::types::access::{
-    AccessCommand, AccessConflict, AccessListId, AccessMode, DrawPhase, DrawSettings,
-};
-use crate::types::limits::DRAW_POSTPONEMENTS_MAX;
+use crate::types::access::{AccessCommand, AccessConflict, AccessMode, DrawPhase, DrawSettings};
 use crate::types::sale::DrawClosing;
-use crate::types::{Command, Feature, GroupId, Refusal, UnixMillis};
+use crate::types::{Command, GroupId, Refusal, UnixMillis};
 
 /// Gives the group's draw new times, and keeps its entries, exclusions and other settings. `opens_at` is the new
 /// opening of the products, if that changes.
@@ -20,7 +16,7 @@ pub(in crate::shard) fn move_draw(
     &DrawClosing { closes_at, beacon_round }: &DrawClosing,
 ) -> Result<(), Refusal> {
     let product = shard.any_product_of_group(group)?;
-    let (id, draw) = draw::require_current(shard, product)?;
+    let (id, draw) = require_current_draw(shard, product)?;
     let old = &draw.settings;
     if old.closes_at <= shard.now {
         return Err(conflict_refusal(AccessConflict::DrawPhase(draw.progress.phase.max(DrawPhase::Closed))));
@@ -78,21 +74,6 @@ impl Shard {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Returns the group's draw and its closing time, if the draw is open and `mode` moves that time later.
-    pub(super) fn draw_postponed_by(
-        &self,
-        product: StorageSlot,
-        mode: &AccessMode,
-    ) -> Option<(AccessListId, UnixMillis)> {
-        let (AccessMode::Draw(new), (id, draw)) = (mode, self.draw_of(product)?) else { return None };
-        let is_postponed = self.has(Feature::DrawPostponement)
-            && draw::check_open(self, draw).is_ok()
-            && new.opens_at <= Some(self.now)
-            && new.closes_at > draw.settings.closes_at
-            && draw.earlier_closing_times.len() < DRAW_POSTPONEMENTS_MAX;
-        is_postponed.then_some((id, draw.settings.closes_at))
     }
 }
 

@@ -1,7 +1,9 @@
 //! What a gate adds to a queue. An admission is a pass, which activity renews. A gate emits no events.
 
-use super::commands::EntryPosition;
-use super::{access_mode, conflict_refusal, gate_presence, gate_silence, queue};
+use super::entries::EntryPosition;
+use super::lists::conflict_refusal;
+use super::queue_state::is_before_opening;
+use super::{access_mode, gate_presence, gate_silence, queue};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
@@ -9,9 +11,8 @@ use crate::state::access::access_codes::CodeUse;
 use crate::state::access::access_list::{
     AccessKind, EntryDetails, GateRecord, PassRecord, PriorityTier, QueueRecord,
 };
-use crate::state::access::access_store::StockSupply;
 use crate::types::access::{
-    AccessConflict, AccessField, AccessListId, AccessModeKind, EntryStatus, QueueSettings, QueueState,
+    AccessConflict, AccessField, AccessListId, AccessModeKind, EntryStatus, QueueSettings,
 };
 use crate::types::access_code::CodeProblem;
 use crate::types::gate::{
@@ -26,10 +27,6 @@ use crate::types::{
 };
 
 const INVALID: Refusal = Refusal::Invalid(InvalidField::Access(AccessField::Gate));
-/// A deadline that is noticed this late fell into an outage, during which no node could report activity.
-pub(super) const OUTAGE_MIN: DurationMillis = DurationMillis::from_secs(3);
-/// The most visitors whom the rate admits at once after a lull.
-const BURST_MAX: u32 = 10;
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, name: &GroupId, action: &GateAction) -> HandlerResult {
     let id = match action {
@@ -103,7 +100,7 @@ fn put(
     }
 
     let id = match old {
-        Some((id, old, _)) if queue::is_before_opening(shard, old) || queue.opens_at <= Some(shard.now) => {
+        Some((id, old, _)) if is_before_opening(shard, old) || queue.opens_at <= Some(shard.now) => {
             access_mode::set_queue_settings(shard, id, queue.clone());
             id
         }
@@ -216,7 +213,7 @@ fn join(
 fn count_join_as_poll(shard: &mut Shard, list: AccessListId, name: &GroupId, visitor: &BuyerId) {
     let Some(slot) = shard.find_entry(list, visitor) else { return };
     if shard.access.entry(slot).details().extension.is_unclaimed {
-        start_pass(shard, slot);
+        gate_presence::start_pass(shard, slot);
     } else if let Some(presence) = shard.gate_place(name, visitor).and_then(|it| it.presence_to_report()) {
         gate_presence::mark_present(shard, slot, shard.now.after(presence));
     }
@@ -227,43 +224,7 @@ fn count_join_as_poll(shard: &mut Shard, list: AccessListId, name: &GroupId, vis
 
 fn start_code_pass(shard: &mut Shard, list: AccessListId, slot: StorageSlot) {
     shard.access.change_gate(list, |gate| gate.code_pass_total = gate.code_pass_total.saturating_add(1));
-    start_pass(shard, slot);
-}
-
-/// A visitor who returns keeps the maximum age of their first pass.
-pub(super) fn start_pass(shard: &mut Shard, slot: StorageSlot) {
-    let entry = shard.access.entry(slot);
-    let list = shard.access.list(entry.list);
-    let Some((queue, gate)) = list.queue().zip(list.gate()) else { return };
-    let ends_at = entry.details().pass.end().unwrap_or(shard.now.after(gate.settings.pass_duration_max));
-    let deadline = shard.now.after(queue.settings.admission_duration).min(ends_at);
-
-    shard.change_entry(slot, |entry| {
-        entry.status = EntryStatus::Admitted;
-        entry.deadline = deadline;
-        let details = entry.details.get_or_insert_default();
-        details.pass.0.ends_at = ends_at;
-        details.extension.is_unclaimed = false;
-    });
-}
-
-/// An idle pass ends only after the nodes have had a quorum for long enough to report its use.
-pub(super) fn end_pass(shard: &mut Shard, slot: StorageSlot) {
-    let entry = shard.access.entry(slot);
-    if entry.details().extension.is_unclaimed {
-        return gate_presence::end_unclaimed_turn(shard, slot);
-    }
-
-    let extended = shard.now.after(REPORT_DELAY_MAX).min(entry.details().pass.ends_at);
-    let could_report = entry.details().pass.is_idle && shard.now.since(entry.deadline) < OUTAGE_MIN;
-    if !could_report && extended > shard.now {
-        shard.change_entry(slot, |entry| {
-            entry.deadline = extended;
-            entry.details.get_or_insert_default().pass.0.is_idle = true;
-        });
-    } else if !gate_silence::extend(shard, slot) {
-        gate_presence::free_pass(shard, slot);
-    }
+    gate_presence::start_pass(shard, slot);
 }
 
 fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Result<(), Refusal> {
@@ -286,7 +247,7 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
         }
 
         if entry.details().extension.is_unclaimed {
-            start_pass(shard, slot);
+            gate_presence::start_pass(shard, slot);
         }
 
         let after_visit =
@@ -330,53 +291,7 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
     Ok(())
 }
 
-pub(super) fn supply(gate: &GateRecord) -> StockSupply {
-    match &gate.stock {
-        Some((stock, _)) if stock.is_sold_out => StockSupply::SoldOut,
-        Some((stock, _)) if stock.units > 0 => StockSupply::Available,
-        None if gate.settings.group.is_none() => StockSupply::Available,
-        _ => StockSupply::AvailableLater,
-    }
-}
-
-/// Returns how far a gate may catch up on the admissions that its rate has allowed. Visitors arrive at random, so with
-/// even intervals, some would wait at a site that is far below its rate.
-pub(super) fn burst_catch_up_us(shard: &Shard, queue: &QueueRecord) -> u64 {
-    if queue.gate.is_none() || !shard.has(Feature::GateTurns) {
-        return 0;
-    }
-
-    let burst = (queue.settings.admit_per_minute.unwrap_or_default() / 2).clamp(1, BURST_MAX);
-    u64::from(burst - 1) * queue::admission_interval_us(&queue.settings)
-}
-
-/// Returns the state of a gate for a visitor whose pass went idle, or `None` if it is the same as for everyone. The
-/// stock does not apply to them, because they may have bought its last unit while they were away.
-pub(super) fn state_for_returning(
-    shard: &Shard,
-    queue: &QueueRecord,
-    state: QueueState,
-) -> Option<QueueState> {
-    let is_open = matches!(
-        state,
-        QueueState::Admitting | QueueState::Paused | QueueState::WaitingForStock | QueueState::SoldOut
-    );
-    let is_paused = queue.settings.paused || shard.is_paused();
-    let own_state = if is_paused { QueueState::Paused } else { QueueState::Admitting };
-    (is_open && shard.has(Feature::GateTurns)).then_some(own_state)
-}
-
 impl Shard {
-    pub(super) fn find_gate(
-        &self,
-        name: &GroupId,
-    ) -> Result<(AccessListId, &QueueRecord, &GateRecord), Refusal> {
-        let list = self.access.list(*self.access.gates.get(name).ok_or(Refusal::NotFound)?);
-        let (queue, gate) =
-            list.queue().zip(list.gate().filter(|gate| !gate.is_deleted)).ok_or(Refusal::NotFound)?;
-        Ok((list.id, queue, gate))
-    }
-
     fn plan_gate_join(
         &self,
         name: &GroupId,

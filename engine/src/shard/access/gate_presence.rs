@@ -15,8 +15,9 @@
 //!
 //! A [silence](super::gate_silence) of all visitors can postpone the first three.
 
-use super::queue::{self, Scheduled};
-use super::{IMMEDIATELY, gate, gate_silence};
+use super::gate_silence;
+use super::gate_silence::time_to_come_back;
+use super::lists::{IMMEDIATELY, Scheduled, first_due};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::state::access::access_list::{GateRecord, PriorityTier, QueueRecord, RollCall};
@@ -26,8 +27,6 @@ use crate::types::gate::{LeaveRate, REPORT_DELAY_MAX};
 use crate::types::{DurationMillis, UnixMillis};
 
 const ROLL_CALL_INTERVAL: DurationMillis = DurationMillis::from_secs(1);
-/// The longest time that pages get to come back after an outage. It exceeds their longest backoff.
-const EXCUSE_MAX: DurationMillis = DurationMillis::from_secs(120);
 /// How long a slot waits for its visitor at most. A background tab polls once a minute.
 const TURN_MAX: DurationMillis = DurationMillis::from_secs(75);
 /// How long a visitor whose pass went idle can return to the front.
@@ -69,7 +68,7 @@ pub(super) fn next_step(
         next_eviction(gate, index),
         next_purge(index),
     ];
-    queue::first_due(&steps, shard.now)
+    first_due(&steps, shard.now)
 }
 
 /// An absent visitor keeps their place for `keep_place_for` after the opening. If the operator postpones the opening,
@@ -161,7 +160,7 @@ fn call_roll(shard: &mut Shard, id: AccessListId) {
 
         // A late roll call means that the shard had no quorum, so no poll could be logged.
         let gap = now.since(call.last_at.unwrap_or(now));
-        if gap >= gate::OUTAGE_MIN {
+        if gap >= OUTAGE_MIN {
             call.excused_until = now.after(time_to_come_back(gap)).max(call.excused_until);
         }
 
@@ -173,12 +172,6 @@ fn call_roll(shard: &mut Shard, id: AccessListId) {
         call.waited = call.waited.saturating_add(waiting_count * ONE_VISITOR);
     });
     stop_needless_roll_call(shard, id);
-}
-
-/// Returns how long after an outage all pages have polled, and the nodes have reported that. A page doubles its pause
-/// after each failure, so it can stay away for longer than the outage took.
-pub(super) fn time_to_come_back(outage: DurationMillis) -> DurationMillis {
-    DurationMillis(outage.0.saturating_mul(2).min(EXCUSE_MAX.0) + REPORT_DELAY_MAX.0)
 }
 
 /// Each roll call costs a log entry, so they stop while nobody is expected to poll. Forgetting the last one also keeps
@@ -216,7 +209,7 @@ pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: Un
 
     // A gate that does not watch presence gives the pass at once.
     if keep_place_for(shard, slot).is_none() {
-        return gate::start_pass(shard, slot);
+        return start_pass(shard, slot);
     }
 
     // The lower bound gives a node time to report a visitor who polls right now. The upper bound limits how long the
@@ -229,14 +222,14 @@ pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: Un
 }
 
 /// Handles the deadline of a turn for which no node has reported the visitor.
-pub(super) fn end_unclaimed_turn(shard: &mut Shard, slot: StorageSlot) {
+fn end_unclaimed_turn(shard: &mut Shard, slot: StorageSlot) {
     debug_assert!(shard.access.entry(slot).has_admission_slot(), "an unclaimed turn occupies a slot");
 
     let excused_until =
         gate_of(shard, slot).map_or(IMMEDIATELY, |gate| gate.extension.roll_call.excused_until);
     if keep_place_for(shard, slot).is_none() {
         // The operator has turned absence off since the turn was offered.
-        gate::start_pass(shard, slot);
+        start_pass(shard, slot);
     } else if shard.now < excused_until {
         // An outage may have kept the visitor from claiming the turn.
         shard.change_entry(slot, |entry| entry.deadline = excused_until);
@@ -289,7 +282,7 @@ fn mark_absent(shard: &mut Shard, slot: StorageSlot) {
 }
 
 /// Frees the slot of a pass that has ended or gone idle.
-pub(super) fn free_pass(shard: &mut Shard, slot: StorageSlot) {
+fn free_pass(shard: &mut Shard, slot: StorageSlot) {
     debug_assert!(shard.access.entry(slot).status == EntryStatus::Admitted, "only a pass is freed");
 
     // A pass that has only gone idle keeps its entry, so that its visitor can return ahead of those who came later.
@@ -338,4 +331,43 @@ pub(super) fn mark_present(shard: &mut Shard, slot: StorageSlot, until: UnixMill
         // A visitor who returns keeps the maximum age of their first pass, so their place does not outlast it.
         entry.deadline = entry.details().pass.end().map_or(until, |end| end.min(until));
     });
+}
+
+/// A deadline that is noticed this late fell into an outage, during which no node could report activity.
+const OUTAGE_MIN: DurationMillis = DurationMillis::from_secs(3);
+
+/// A visitor who returns keeps the maximum age of their first pass.
+pub(super) fn start_pass(shard: &mut Shard, slot: StorageSlot) {
+    let entry = shard.access.entry(slot);
+    let list = shard.access.list(entry.list);
+    let Some((queue, gate)) = list.queue().zip(list.gate()) else { return };
+    let ends_at = entry.details().pass.end().unwrap_or(shard.now.after(gate.settings.pass_duration_max));
+    let deadline = shard.now.after(queue.settings.admission_duration).min(ends_at);
+
+    shard.change_entry(slot, |entry| {
+        entry.status = EntryStatus::Admitted;
+        entry.deadline = deadline;
+        let details = entry.details.get_or_insert_default();
+        details.pass.0.ends_at = ends_at;
+        details.extension.is_unclaimed = false;
+    });
+}
+
+/// An idle pass ends only after the nodes have had a quorum for long enough to report its use.
+pub(super) fn end_pass(shard: &mut Shard, slot: StorageSlot) {
+    let entry = shard.access.entry(slot);
+    if entry.details().extension.is_unclaimed {
+        return end_unclaimed_turn(shard, slot);
+    }
+
+    let extended = shard.now.after(REPORT_DELAY_MAX).min(entry.details().pass.ends_at);
+    let could_report = entry.details().pass.is_idle && shard.now.since(entry.deadline) < OUTAGE_MIN;
+    if !could_report && extended > shard.now {
+        shard.change_entry(slot, |entry| {
+            entry.deadline = extended;
+            entry.details.get_or_insert_default().pass.0.is_idle = true;
+        });
+    } else if !gate_silence::extend(shard, slot) {
+        free_pass(shard, slot);
+    }
 }

@@ -3,11 +3,11 @@
 //! While the proxy is down, the shard keeps its quorum and hears of nobody. A crowd that has left looks the same, and
 //! a few visitors can act it out, so each visitor gets the extension only once.
 
-use super::gate_presence::time_to_come_back;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::state::access::access_list::Silence;
 use crate::types::access::AccessListId;
+use crate::types::gate::REPORT_DELAY_MAX;
 use crate::types::{DurationMillis, UnixMillis};
 
 /// Longer than the time between the reports of one visitor at the front, and shorter than what any visitor who polls
@@ -70,4 +70,13 @@ pub(super) fn extend(shard: &mut Shard, slot: StorageSlot) -> bool {
         entry.details.get_or_insert_default().extension.grace_ends_at = Some(grace_ends_at);
     });
     true
+}
+
+/// The longest time that pages get to come back after an outage. It exceeds their longest backoff.
+const EXCUSE_MAX: DurationMillis = DurationMillis::from_secs(120);
+
+/// Returns how long after an outage all pages have polled, and the nodes have reported that. A page doubles its pause
+/// after each failure, so it can stay away for longer than the outage took.
+pub(super) fn time_to_come_back(outage: DurationMillis) -> DurationMillis {
+    DurationMillis(outage.0.saturating_mul(2).min(EXCUSE_MAX.0) + REPORT_DELAY_MAX.0)
 }

@@ -1,14 +1,14 @@
 //! Read-only views of gates, their passes and their places.
 
-use super::gate::state_for_returning;
 use super::gate_presence::leave_rate;
 use super::gate_silence::LISTENED_VISITOR_COUNT;
+use super::queue_state::state_for_returning;
 use crate::shard::Shard;
 use crate::state::access::access_list::{AccessList, GateRecord, QueueRecord};
 use crate::state::access::access_store::EntryByDeadline;
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::gate::{GatePlace, GatePlaceExtension, GateView, GateViewExtension, PassClock};
-use crate::types::{BuyerId, Feature, GroupId, ShardResponse, UnixMillis};
+use crate::types::{BuyerId, Feature, GroupId, Refusal, ShardResponse, UnixMillis};
 
 impl Shard {
     pub(super) fn code_pass_count(&self, id: AccessListId) -> u32 {
@@ -108,5 +108,15 @@ impl Shard {
                 (entry.number(), idle_at)
             });
         Some(ShardResponse::Gate(Box::new(self.gate_view(id)?), passes.collect()))
+    }
+
+    pub(super) fn find_gate(
+        &self,
+        name: &GroupId,
+    ) -> Result<(AccessListId, &QueueRecord, &GateRecord), Refusal> {
+        let list = self.access.list(*self.access.gates.get(name).ok_or(Refusal::NotFound)?);
+        let (queue, gate) =
+            list.queue().zip(list.gate().filter(|gate| !gate.is_deleted)).ok_or(Refusal::NotFound)?;
+        Ok((list.id, queue, gate))
     }
 }

@@ -1,9 +1,11 @@
 //! A queue: the waiting room of a product group. The queue admits buyers in order. An admitted buyer may
 //! reserve for a limited time, and normally takes one of the queue's `max_active` admission slots.
 
-use super::commands::{EntryPosition, JoinPlan};
-use super::gate_presence::{self, GateStep};
-use super::{IMMEDIATELY, conflict_refusal, gate};
+use super::entries::{EntryPosition, JoinPlan};
+use super::gate_presence;
+use super::gate_presence::GateStep;
+use super::lists::{IMMEDIATELY, Scheduled, conflict_refusal, first_due};
+use super::queue_state::{admission_interval_us, burst_catch_up_us, is_before_opening, state_for_returning};
 use crate::codec::OmittedIfDefault;
 use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
@@ -11,9 +13,7 @@ use crate::shard::context::ApplyContext;
 use crate::state::access::access_list::{AccessList, EntryDetails, PriorityTier, QueueRecord};
 use crate::state::access::access_store::{AccessIndex, ListSchedule, StockSupply};
 use crate::state::reservation::Reservation;
-use crate::types::access::{
-    AccessConflict, AccessField, AccessListId, EntryStatus, QueueSettings, QueueState,
-};
+use crate::types::access::{AccessConflict, AccessField, AccessListId, EntryStatus, QueueState};
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::{ACCESS_RETENTION, ADMIT_BUYERS_MAX, RECORD_RETENTION};
 use crate::types::view::ReservationStatus;
@@ -25,33 +25,6 @@ use crate::types::{BuyerId, Feature, GroupId, InvalidField, Refusal, UnixMillis}
 const ADMISSION_CATCH_UP_MAX_US: u64 = 100_000;
 
 impl Shard {
-    pub(super) fn require_queue(
-        &self,
-        product_slot: StorageSlot,
-    ) -> Result<(AccessListId, &QueueRecord), Refusal> {
-        self.queue_of(product_slot)
-            .ok_or_else(|| conflict_refusal(AccessConflict::Mode(self.access_mode_of(product_slot))))
-    }
-
-    pub(super) fn queue_state(&self, list: &AccessList, queue: &QueueRecord) -> QueueState {
-        match self.supply_of_queue(list) {
-            StockSupply::SaleEnded => QueueState::Ended,
-            _ if is_before_opening(self, queue) => QueueState::Scheduled,
-            _ if self.has_unshuffled_entries(list.id) => QueueState::Shuffling,
-            StockSupply::SoldOut => QueueState::SoldOut,
-            _ if queue.settings.paused || (queue.gate.is_some() && self.is_paused()) => QueueState::Paused,
-            StockSupply::AvailableLater => QueueState::WaitingForStock,
-            StockSupply::Available => QueueState::Admitting,
-        }
-    }
-
-    /// Ignores the rate, because log time stands still on an idle shard. One visitor can therefore wait for it.
-    pub(super) fn has_room(&self, id: AccessListId, queue: &QueueRecord) -> bool {
-        self.queue_state(self.access.list(id), queue) == QueueState::Admitting
-            && self.access.index(id).waiting.len() == 0
-            && queue.admission_slots.active_count < queue.slot_count()
-    }
-
     /// Returns the entry of the finished turn in which `hold` was made, if the queue would admit its buyer at once.
     fn turn_to_repeat(&self, hold: &Reservation) -> Option<StorageSlot> {
         let (id, queue) = self.queue_of(hold.product_slot).filter(|_| self.has(Feature::LatePayments))?;
@@ -66,29 +39,6 @@ impl Shard {
             && offer.is_none_or(|offer| offer.details().reservation != Some(hold.id));
         let is_over = matches!(entry.status, EntryStatus::Done | EntryStatus::Expired);
         (is_over && is_from_turn && self.has_room(id, queue)).then_some(slot)
-    }
-
-    /// Returns whether any buyer who joined before the opening has yet to get a random position.
-    pub(super) fn has_unshuffled_entries(&self, queue: AccessListId) -> bool {
-        self.access
-            .index(queue)
-            .waiting
-            .first()
-            .is_some_and(|first| PriorityTier::Early.contains_key(first.sort_key))
-    }
-
-    /// Frees the admission slot, if any, of the queue entry at storage index `entry_slot`. Call this before
-    /// the admission ends.
-    pub(super) fn release_admission_slot(&mut self, entry_slot: StorageSlot) {
-        let entry = self.access.entry(entry_slot);
-        let now = self.now;
-        if entry.details().extension.is_unclaimed {
-            self.access.change_queue(entry.list, |queue| queue.admission_slots.release_unused(now));
-        } else if entry.has_admission_slot() {
-            self.access.change_queue(entry.list, |queue| {
-                queue.admission_slots.release(now, queue.settings.max_active)
-            });
-        }
     }
 }
 
@@ -110,15 +60,6 @@ impl ApplyContext<'_> {
         self.shard.change_entry(slot, |entry| entry.status = status);
         result
     }
-}
-
-pub(super) fn is_before_opening(shard: &Shard, queue: &QueueRecord) -> bool {
-    queue.settings.opens_at.is_some_and(|opens_at| shard.now < opens_at)
-}
-
-/// Returns the time between admissions under the rate limit, or 0 if there is no limit.
-pub(super) fn admission_interval_us(settings: &QueueSettings) -> u64 {
-    settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.max(1).into()))
 }
 
 /// Validates a request to join. A buyer whose admission expired gets a new entry at the back. A buyer who has
@@ -234,23 +175,6 @@ enum QueueStep {
     Admit(StorageSlot),
 }
 
-/// A step of a list, and the time from which the list has work to do.
-#[derive(Clone, Copy)]
-pub(super) struct Scheduled<S> {
-    pub(super) due_at: UnixMillis,
-    pub(super) step: S,
-}
-
-impl<S> Scheduled<S> {
-    pub(super) fn at(due_at: UnixMillis, step: S) -> Scheduled<S> {
-        Scheduled { due_at, step }
-    }
-
-    pub(super) fn immediately(step: S) -> Scheduled<S> {
-        Scheduled::at(IMMEDIATELY, step)
-    }
-}
-
 /// Returns the earliest time at which a step is due, and the step to take. If several steps are due, an
 /// admission comes last.
 fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<Scheduled<QueueStep>> {
@@ -298,15 +222,8 @@ fn next_to_admit(
 
     index.visitors.first_returning().filter(|_| {
         active_count < queue.settings.max_active
-            && gate::state_for_returning(shard, queue, state) == Some(QueueState::Admitting)
+            && state_for_returning(shard, queue, state) == Some(QueueState::Admitting)
     })
-}
-
-/// Returns the earliest time among `steps`, and the first step that is due then or `now`.
-pub(super) fn first_due<S: Copy>(steps: &[Option<Scheduled<S>>], now: UnixMillis) -> Option<Scheduled<S>> {
-    let earliest = steps.iter().flatten().map(|next| next.due_at).min()?;
-    let first = steps.iter().flatten().find(|next| next.due_at <= earliest.max(now))?;
-    Some(Scheduled::at(earliest, first.step))
 }
 
 pub(super) fn compute_schedule(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> ListSchedule {
@@ -336,7 +253,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
     match (step, first_waiting_slot) {
         (Some(QueueStep::Open), _) => shard.access.change_queue(id, |queue| queue.has_opened = true),
         (Some(QueueStep::Gate(step)), _) => gate_presence::take_step(shard, id, step),
-        (Some(QueueStep::EndAdmission(slot)), _) if is_gate => gate::end_pass(shard, slot),
+        (Some(QueueStep::EndAdmission(slot)), _) if is_gate => gate_presence::end_pass(shard, slot),
         (Some(QueueStep::EndAdmission(slot)), _) => end_admission(shard, slot),
         (Some(QueueStep::Shuffle(seed)), Some(slot)) if shard.access.shuffle_budget > 0 => {
             shard.access.shuffle_budget -= 1;
@@ -375,7 +292,7 @@ fn admit(shard: &mut Shard, id: AccessListId, entry_slot: StorageSlot, deadline:
     );
 
     let now = shard.now;
-    let burst_us = shard.access.list(id).queue().map_or(0, |queue| gate::burst_catch_up_us(shard, queue));
+    let burst_us = shard.access.list(id).queue().map_or(0, |queue| burst_catch_up_us(shard, queue));
     shard.change_entry(entry_slot, |entry| {
         entry.status = EntryStatus::Admitted;
         entry.deadline = deadline;

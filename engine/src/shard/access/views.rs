@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use super::conflict_refusal;
+use super::lists::conflict_refusal;
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::SlabSnapshot;
 use crate::shard::Shard;
+use crate::shard::context::ApplyContext;
 use crate::state::access::access_list::{AccessEntry, AccessKind, AccessList, EntryDetails};
 use crate::state::products::product::Product;
 use crate::types::access::{
-    AccessConflict, AccessListId, AccessListName, AccessTask, AccessView, DrawContents, DrawEntry, DrawView,
-    EntryStatus, EntryView, QueueView,
+    AccessConflict, AccessEvent, AccessListId, AccessListName, AccessTask, AccessView, DrawContents,
+    DrawEntry, DrawView, EntryStatus, EntryView, QueueView,
 };
-use crate::types::{BuyerId, Feature, GroupId, ProductId, Refusal};
+use crate::types::{BuyerId, EventPayload, Feature, GroupId, ProductId, Refusal};
 
 impl Shard {
     /// Returns a product group's access mode and access lists. The cost is linear in the number of the
@@ -146,7 +147,7 @@ impl Shard {
         })
     }
 
-    pub(super) fn list_name(&self, id: AccessListId) -> AccessListName {
+    fn list_name(&self, id: AccessListId) -> AccessListName {
         let list = self.access.list(id);
         match &list.kind {
             AccessKind::Queue(queue) => AccessListName::Queue(queue.group.clone()),
@@ -213,5 +214,18 @@ impl DrawSnapshot {
             .collect();
         entries.sort_unstable_by_key(|entry| (entry.ticket, entry.number));
         DrawContents { view: self.view, stock: self.units_at_close, entries }
+    }
+}
+
+impl ApplyContext<'_> {
+    pub(super) fn emit_entry_event(&mut self, slot: StorageSlot) {
+        self.emit(|shard| {
+            let entry = shard.access.entry(slot);
+            EventPayload::Access(Box::new(AccessEvent {
+                list: shard.list_name(entry.list),
+                buyer: entry.buyer.clone(),
+                entry: shard.entry_view(entry),
+            }))
+        });
     }
 }

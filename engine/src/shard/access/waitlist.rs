@@ -4,9 +4,10 @@
 //! The product may belong to a product group that is sold through a queue or a draw. The waitlist must not
 //! let buyers bypass that queue or draw.
 
-use super::commands::{EntryPosition, JoinPlan};
-use super::{IMMEDIATELY, conflict_refusal, draw_entrants, queue};
-use crate::containers::{StorageSlot, hashing};
+use super::entries::{EntryPosition, JoinPlan};
+use super::lists::{IMMEDIATELY, conflict_refusal};
+use super::{draw_entrants, queue};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::shard::shared::reservation_checks;
@@ -41,15 +42,6 @@ impl Shard {
         available.saturating_sub(self.units_owed(product))
     }
 
-    /// Returns the units that the product's own waitlist is about to be offered.
-    pub(super) fn units_owed(&self, product: StorageSlot) -> u64 {
-        let available = self.products.at(product).room().available;
-        let waiters = self.waitlist_of(product).map(|id| &self.access.index(id).waiting);
-        waiters
-            .filter(|waiting| waiting.first_that_fits(available).is_some())
-            .map_or(0, |it| it.total_units())
-    }
-
     /// Returns the units that the waitlists of the other products in the product's quotas are about to be offered.
     pub(in crate::shard) fn quota_units_owed(&self, product: StorageSlot) -> u64 {
         let others = self.quota_offers(product).map(|(_, other)| other);
@@ -63,17 +55,6 @@ impl Shard {
         lists
             .filter(|&(&product, _)| self.products.at(product).quota_room.is_some())
             .filter_map(|(&product, &id)| Some((next_waiter_to_offer(self, self.access.list(id))?, product)))
-    }
-
-    pub(super) fn waitlists_of_group(&self, product: StorageSlot) -> Vec<AccessListId> {
-        self.group_lists_of(product).into_iter().flat_map(|lists| lists.waitlists.values().copied()).collect()
-    }
-
-    /// Counts the waiting entries on all waitlists of the product group. Skips products whose sale has ended.
-    pub(in crate::shard) fn waitlisted_count(&self, product: StorageSlot) -> u64 {
-        let lists = self.waitlists_of_group(product).into_iter();
-        let still_on_sale = lists.filter(|&id| self.sale_ended_at(self.access.list(id).product).is_none());
-        still_on_sale.map(|id| u64::from(self.access.index(id).waiting.len())).sum()
     }
 
     pub(in crate::shard) fn waitlist_length(&self, product: StorageSlot) -> u64 {
@@ -93,10 +74,6 @@ impl Shard {
         if *self.products.at(slot).details.requires_code { Err(Refusal::NotFound) } else { Ok(slot) }
     }
 
-    pub(super) fn find_product(&self, product: &ProductId) -> Result<StorageSlot, Refusal> {
-        self.products.find(self.hash_key.as_ref().ok_or(Refusal::NotReady)?, product).ok_or(Refusal::NotFound)
-    }
-
     /// Refuses if the sale has ended, or if `quantity` would exceed the buyer's purchase limits.
     pub(super) fn check_can_buy(
         &self,
@@ -108,10 +85,6 @@ impl Shard {
             return Err(Refusal::SaleEnded);
         }
         reservation_checks::check_limits(self, product, self.find_buyer(buyer), quantity).map(|_| ())
-    }
-
-    pub(super) fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
-        self.buyers.find(hashing::hash_text(self.hash_key.as_ref()?, buyer), buyer)
     }
 
     /// Returns the phase of the product group's draw, if that draw is not done yet. The waitlist makes no
