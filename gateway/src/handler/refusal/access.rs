@@ -116,9 +116,10 @@ pub(super) fn invalid_field_problem(field: AccessField) -> Problem {
             Problem::invalid_field("closes_at", "in the future and after `opens_at`")
         }
         AccessField::OfferSeconds => ProductBody::invalid_field("offer_seconds").into(),
-        AccessField::Gate => Problem::invalid_request(
-            "the shard of this name has 50 gates; delete one, or choose another name",
-        ),
+        AccessField::Gate => Problem::invalid_request(format!(
+            "the shard of this name has {} gates; delete one, or choose another name",
+            engine::gate::GATES_PER_SHARD
+        )),
         AccessField::Buyers => Problem::invalid_field(
             "buyer_ids",
             &format!("a list of 1 to {ADMIT_BUYERS_MAX} buyer ids, without the placeholder `[erased]`"),

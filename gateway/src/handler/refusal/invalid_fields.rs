@@ -22,11 +22,12 @@ pub(super) fn invalid_field_problem(field: InvalidField) -> Problem {
         InvalidField::Lanes => ProductBody::invalid_field("lanes").into(),
         InvalidField::Delta => Problem::invalid_field(
             "delta",
-            "an integer other than 0 that does not raise the stock above 1000000000",
+            &format!("an integer other than 0 that does not raise the stock above {}", limits::STOCK_MAX),
         ),
-        InvalidField::Total => {
-            Problem::invalid_request("the total stock, including sold units, must be at most 1000000000")
-        }
+        InvalidField::Total => Problem::invalid_request(format!(
+            "the total stock, including sold units, must be at most {}",
+            limits::STOCK_MAX
+        )),
         // The route that confirms a payment has its own text.
         InvalidField::Amount { expected } => {
             let range = if expected == 0 { "0".to_owned() } else { format!("1 to {expected}") };
@@ -38,7 +39,10 @@ pub(super) fn invalid_field_problem(field: InvalidField) -> Problem {
             "restock",
             "false unless this refund has `lines`, or completes the amount of an order that has not been restocked",
         ),
-        InvalidField::Consumers => Problem::invalid_field("consumer", "one of at most 16 consumers"),
+        InvalidField::Consumers => Problem::invalid_field(
+            "consumer",
+            &format!("one of at most {} consumers", limits::EVENT_CONSUMERS_MAX),
+        ),
         InvalidField::Sequence => {
             Problem::invalid_field("sequence", "the sequence number of an existing event")
         }
@@ -56,7 +60,11 @@ pub(super) fn invalid_field_problem(field: InvalidField) -> Problem {
         )),
         InvalidField::Charges => Problem::invalid_field(
             "charges",
-            "a list of at most 20 amounts from 0 to 10000000000000, negated for a discount",
+            &format!(
+                "a list of at most {} amounts from 0 to {}, negated for a discount",
+                limits::EXTRA_CHARGES_MAX,
+                limits::EXTRA_CHARGE_AMOUNT_MAX
+            ),
         ),
         InvalidField::TotalAmount { total, limits } => invalid_total_problem(total, limits),
         InvalidField::ExpiresAt { latest } => Problem::invalid_field(
@@ -73,19 +81,30 @@ pub(super) fn invalid_field_problem(field: InvalidField) -> Problem {
             "quantity",
             &format!("an integer from 1 to {returnable}, the units of this line that are not back on sale"),
         ),
-        InvalidField::ProviderCursors => {
-            Problem::invalid_field("account", "one of at most 10000 provider accounts")
-        }
+        InvalidField::ProviderCursors => Problem::invalid_field(
+            "account",
+            &format!("one of at most {} provider accounts", limits::PROVIDER_CURSORS_MAX),
+        ),
         InvalidField::Buyer => {
             Problem::invalid_field("buyer", "the id of a buyer, not the placeholder `[erased]`")
         }
-        InvalidField::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
+        InvalidField::Erasures => Problem::invalid_field(
+            "buyer",
+            &format!("one of at most {} erased buyers", limits::ERASED_BUYERS_MAX),
+        ),
         // The cluster layout is stored in a compare-and-set (CAS) register, whose size is limited.
-        InvalidField::CasRegister => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
+        InvalidField::CasRegister => Problem::invalid_field(
+            "nodes",
+            &format!("a cluster layout of at most {} KiB", limits::CAS_REGISTER_BYTES_MAX >> 10),
+        ),
         InvalidField::SaleSettings => Problem::invalid_request("a setting of the group is out of range"),
         InvalidField::Lines => Problem::invalid_field(
             "lines",
-            "1 to 20 different products of the group, with at most 1000000 units in total",
+            &format!(
+                "1 to {} different products of the group, with at most {} units in total",
+                limits::CART_LINES_MAX,
+                limits::QUANTITY_MAX
+            ),
         ),
         InvalidField::KeptLine { index, held } => Problem::invalid_field(
             &format!("lines[{index}]"),
