@@ -17,7 +17,7 @@ use std::num::NonZeroU16;
 use api_model::ProductJson;
 use serde_json::{Value, json};
 
-use crate::{Catalog, ChargeLimits, ClusterState, Error, ImportPlan, ParseOptions};
+use crate::{Catalog, ClusterState, Error, ImportPlan, ParseOptions};
 
 const SHOPIFY_CSV: &str = include_str!("../../examples/shopify-products.csv");
 
@@ -40,8 +40,9 @@ fn try_plan_import(
 }
 
 fn try_plan(file: &[u8], options: ParseOptions, products: &[ProductJson]) -> Result<ImportPlan, Error> {
-    let charge_limits =
-        |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });
+    let charge_limits = |currency: engine::Currency| {
+        (currency.to_string() != "kpw").then_some(engine::AmountLimits { min: 50, max: 99_999_999, step: 1 })
+    };
     let has_carts = options.group.as_deref() == Some("with-carts");
     let catalog = Catalog::parse(file, options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
     catalog.plan(ClusterState {

@@ -1,7 +1,7 @@
 //! Parsers and limits for product data. The CLI's `product` commands use them, and so does the server when it
 //! previews a catalog import.
 
-use catalog::{ChargeLimits, StockMeaning};
+use catalog::StockMeaning;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -29,10 +29,4 @@ pub fn parse_decimal_separator(text: &str) -> Result<char, &'static str> {
         "comma" | "," => Ok(','),
         _ => Err("expected point or comma"),
     }
-}
-
-/// Returns the amounts that the payment provider can charge, if it supports `currency`.
-pub fn provider_charge_limits(currency: &str) -> Option<ChargeLimits> {
-    let amounts = payment::amount_limits(currency.parse().ok()?)?;
-    Some(ChargeLimits { min: amounts.min, max: amounts.max, step: amounts.step })
 }

@@ -5,9 +5,7 @@ use api_model::{ImportColumn, ProductJson};
 use catalog::{
     Catalog, ClusterState, ImportAction, ImportPlan, Message, ParseOptions, PlannedProduct, SizeLimits,
 };
-use config::product_input::{
-    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
-};
+use config::product_input::{now, parse_decimal_separator, parse_stock_meaning, parse_time};
 use gateway::backend_api::{ImportOptions, ImportRefusal, ImportTarget};
 use gateway::{ImportPreview, ImportRow, ImportWarning, InvalidImportRow};
 
@@ -41,7 +39,7 @@ pub(super) fn plan(
             products: &products,
             shard_count: target.shard_count,
             has_carts: target.has_carts,
-            charge_limits: target.has_payment_provider.then_some(provider_charge_limits as fn(&str) -> _),
+            charge_limits: target.has_payment_provider.then_some(payment::amount_limits as fn(_) -> _),
         };
         catalog.plan(cluster).map_err(to_refusal)?
     };

@@ -8,5 +8,6 @@ pub(crate) mod import_plan;
 mod page_layout;
 pub(crate) mod planner;
 pub mod product;
+mod product_check;
 mod product_index;
 pub(crate) mod recount;

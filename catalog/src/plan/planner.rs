@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 
 use api_model::request::{PriceBody, ProductBody, StockAdjustmentBody};
 use api_model::{PriceJson, ProductJson, Word};
-use engine::{ProductStatus, ShardId, limits};
+use engine::{AmountLimits, Currency, ProductStatus, ShardId, limits};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ use crate::plan::import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use crate::plan::product::FieldChange;
 use crate::plan::product_index::{ProductIndex, RowKey};
 use crate::plan::recount::{self, Count};
-use crate::plan::{group_checks, page_layout, product};
+use crate::plan::{group_checks, page_layout, product, product_check};
 use crate::report::{Error, FieldError, ImportReport};
 use crate::rows::parsed_product::ParsedProduct;
 use crate::rows::product_rows::ParsedSheet;
@@ -32,18 +32,9 @@ pub struct ClusterState<'a> {
     pub shard_count: NonZeroU16,
     /// A function that returns the payment provider's limits for a supported currency. The field is `None` if
     /// no provider is configured.
-    pub charge_limits: Option<fn(&str) -> Option<ChargeLimits>>,
+    pub charge_limits: Option<fn(Currency) -> Option<AmountLimits>>,
     /// Whether the group of the options has carts. The provider's minimum then applies to a cart's total.
     pub has_carts: bool,
-}
-
-/// The amounts that the payment provider accepts in one charge, in minor units (such as cents).
-#[derive(Clone, Copy, Debug)]
-pub struct ChargeLimits {
-    pub min: u64,
-    pub max: u64,
-    /// An amount must be a multiple of `step`.
-    pub step: u64,
 }
 
 /// Computes the API requests that make the products in `cluster` match a sheet.
@@ -231,7 +222,10 @@ impl<'a> Planner<'a> {
             product.opens_at = Some(Some(format_api_time(time).map_err(|error| ("opens_at", error))?));
         }
 
-        let is_on_sale = self.is_within_schedule(&json!(product));
+        let is_on_sale = self.is_within_schedule(
+            product.opens_at.as_ref().unwrap_or(&None),
+            product.closes_at.as_ref().unwrap_or(&None),
+        );
         if parsed.paused == Some(true) {
             product.paused = Some(true);
             parsed.warnings.push("created paused because the file marks it as unpublished".into());
@@ -246,7 +240,7 @@ impl<'a> Planner<'a> {
         }
 
         let product = json!(product);
-        self.validate(&product, None)?;
+        product_check::check(&product, None, &self.cluster)?;
         if self.add_to_shard(&parsed.id) > limits::PRODUCTS_PER_SHARD {
             let message = format!(
                 "its shard is full ({} products); use a cluster with more shards",
@@ -289,12 +283,11 @@ impl<'a> Planner<'a> {
         }
         self.warn_about_unused_options(parsed, &body, product);
 
-        let old_product_json = json!(product);
-        let mut changes = product::diff(&old_product_json, &json!(body));
+        let mut new_product_json = json!(product);
+        let mut changes = product::diff(&new_product_json, &json!(body));
         let patch = (!changes.is_empty()).then(|| {
             changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
         });
-        let mut new_product_json = old_product_json.clone();
         for change in changes.iter() {
             new_product_json[&change.field] = change.to.clone();
         }
@@ -311,14 +304,17 @@ impl<'a> Planner<'a> {
             return Err(("sku", message.into()));
         }
         if patch.is_some() {
-            self.validate(&new_product_json, Some(product))?;
+            product_check::check(&new_product_json, Some(product), &self.cluster)?;
         }
-        if let Some(field) = ["opens_at", "closes_at"]
-            .into_iter()
-            .find(|&field| old_product_json[field] != new_product_json[field])
-        {
+
+        let opens_at = body.opens_at.as_ref().unwrap_or(&product.opens_at);
+        let closes_at = body.closes_at.as_ref().unwrap_or(&product.closes_at);
+        if (opens_at, closes_at) != (&product.opens_at, &product.closes_at) {
+            let field = if *opens_at == product.opens_at { "closes_at" } else { "opens_at" };
             // An outdated file must not start a sale, which cannot be undone.
-            if self.is_within_schedule(&new_product_json) && !self.is_within_schedule(&old_product_json) {
+            if self.is_within_schedule(opens_at, closes_at)
+                && !self.is_within_schedule(&product.opens_at, &product.closes_at)
+            {
                 return Err((field, message::WOULD_OPEN.after("this would open the sale immediately")));
             }
             parsed.warnings.push("rescheduled to the times in the file".into());
@@ -326,7 +322,9 @@ impl<'a> Planner<'a> {
 
         // A warehouse's export has its list prices, which would replace those of the sale.
         let may_be_count = !self.options.keeps_stock && (parsed.stock.is_some() || self.options.sets_stock());
-        let changes_price = old_product_json["price"] != new_product_json["price"];
+        let changes_price = body.price.is_some_and(|new| {
+            (new.amount, new.currency.as_ref()) != (Some(product.price.amount), Some(&product.price.currency))
+        });
         if may_be_count && changes_price && product.status != ProductStatus::Closed {
             parsed.warnings.push(message::ONLY_STOCK.after("the price of an existing product changes"));
         }
@@ -470,88 +468,9 @@ impl<'a> Planner<'a> {
     }
 
     /// Whether the current time is within a product's schedule.
-    fn is_within_schedule(&self, product: &Value) -> bool {
+    fn is_within_schedule(&self, opens_at: &Option<String>, closes_at: &Option<String>) -> bool {
         // Times in this format compare like their text.
-        let now = &*format!("{:.3}", self.now);
-        product["opens_at"].as_str().is_none_or(|time| time <= now)
-            && product["closes_at"].as_str().is_none_or(|time| time > now)
-    }
-
-    /// Repeats the server's checks that involve several fields; see `gateway/src/handler/price_limits.rs`.
-    fn validate(&self, product: &Value, stored: Option<&ProductJson>) -> Result<(), FieldError> {
-        if let (Some(opens), Some(closes)) = (product["opens_at"].as_str(), product["closes_at"].as_str())
-            && closes <= opens
-        {
-            return Err(("closes_at", format!("must be after the opening time, {opens}").into()));
-        }
-
-        let lane_count = product["lanes"].as_u64().unwrap_or(1);
-        let shard_count = self.cluster.shard_count.get();
-        if lane_count > u64::from(shard_count) {
-            return Err((
-                "lanes",
-                format!("must be at most {shard_count}, the cluster's number of shards").into(),
-            ));
-        }
-        if lane_count > 1 && (product["waitlist"] == true || !product["max_per_buyer_in_group"].is_null()) {
-            let message = "a product with lanes cannot have a waitlist or a group limit; remove one of them";
-            return Err(("lanes", message.into()));
-        }
-        if product["requires_code"] == true && (lane_count > 1 || product["waitlist"] == true) {
-            let message =
-                "a product that requires a code cannot have lanes or a waitlist; remove one of them";
-            return Err(("requires_code", message.into()));
-        }
-
-        let hold_seconds_max = limits::HOLD_DURATION_MAX.0 / 1_000;
-        for field in ["hold_seconds", "offer_seconds"] {
-            if product["payment"] != "external" && product[field].as_u64() > Some(hold_seconds_max) {
-                return Err((
-                    field,
-                    format!("must be at most {hold_seconds_max} unless the payment is external").into(),
-                ));
-            }
-        }
-
-        if product["payment"] != "provider" {
-            return Ok(());
-        }
-        let no_provider = || ("payment", message::NO_PROVIDER.after("the cluster has no payment provider"));
-        let charge_limits = self.cluster.charge_limits.ok_or_else(no_provider)?;
-
-        let amount = product["price"]["amount"].as_u64().unwrap_or_default();
-        let currency = product["price"]["currency"].as_str().unwrap_or_default();
-        let ChargeLimits { min, max, step } = charge_limits(currency).ok_or_else(|| {
-            ("currency", message::UNSUPPORTED_CURRENCY.after("the payment provider does not support it"))
-        })?;
-        let format_amount = |amount| money::format_with_currency(amount, currency);
-        let is_accepted =
-            stored.is_some_and(|it| &*it.payment == "provider" && json!(it.price) == product["price"]);
-        let min = if self.cluster.has_carts || is_accepted { 0 } else { min };
-        if !(min..=max).contains(&amount) || !amount.is_multiple_of(step) {
-            let remedy = if amount < min {
-                " (none for a free product), or import into a group that has carts"
-            } else {
-                ""
-            };
-            let [amount, min, max, step] = [amount, min, max, step].map(format_amount);
-            let message = format!(
-                "the payment provider cannot charge {amount}, only {min} to {max} in steps of {step}; change the price or the payment mode{remedy}"
-            );
-            return Err(("price", message.into()));
-        }
-
-        let group_limit = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
-        let units =
-            product["max_per_buyer"].as_u64().unwrap_or(1).min(group_limit).min(limits::QUANTITY_MAX.into());
-        if units.saturating_mul(amount) > max {
-            let message = format!(
-                "must be at most {} because the payment provider charges at most {}",
-                max / amount,
-                format_amount(max)
-            );
-            return Err(("max_per_buyer", message.into()));
-        }
-        Ok(())
+        let now = format!("{:.3}", self.now);
+        opens_at.as_ref().is_none_or(|time| *time <= now) && closes_at.as_ref().is_none_or(|time| *time > now)
     }
 }

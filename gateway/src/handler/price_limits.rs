@@ -1,6 +1,7 @@
 //! Rejects a product whose price or per-buyer limit leads to amounts that the payment provider cannot charge.
 
-use engine::{AmountLimits, Money, PaymentMode, SaleTerms, limits};
+use api_model::request::{ChargeFault, check_charges};
+use engine::{AmountLimits, Money, PaymentMode, SaleTerms};
 
 use crate::backend_api::PaymentProvider;
 use crate::http::problem::{Problem, ProblemExtension};
@@ -24,9 +25,10 @@ pub(crate) fn check_chargeable(
         let expected = "a currency that the payment provider supports when `payment` is \"provider\"";
         return Err(Problem::invalid_field("price.currency", expected));
     };
+    check_charges(terms, amount_limits, allows_carts)
+        .map_err(|fault| charge_problem(fault, terms.price, amount_limits.max))?;
+
     let min = amount_limits.min;
-    check_price(AmountLimits { min: if allows_carts { 0 } else { min }, ..amount_limits }, terms)?;
-    check_buyer_limit(amount_limits, terms)?;
     Ok((terms.price.amount < min).then_some(Money { amount: min, ..terms.price }))
 }
 
@@ -36,31 +38,23 @@ pub(crate) fn describe_amounts(AmountLimits { min, max, step }: AmountLimits) ->
     format!("from {min} to {max}{multiple}")
 }
 
-fn check_price(limits: AmountLimits, terms: &SaleTerms) -> Result<(), Problem> {
-    if limits.allows(terms.price.amount) {
-        return Ok(());
+fn charge_problem(fault: ChargeFault, Money { amount, currency }: Money, max: u64) -> Problem {
+    match fault {
+        ChargeFault::Price(limits) => {
+            let amounts = describe_amounts(limits);
+            let mut expected =
+                format!("an integer {amounts}: the range that the payment provider can charge in {currency}");
+            if amount < limits.min {
+                expected +=
+                    "; for a lower price, set `payment` to \"none\", or first set `carts` in the group";
+            }
+            Problem::invalid_field("price.amount", &expected)
+        }
+        ChargeFault::BuyerLimit { chargeable_units } => {
+            let expected = format!(
+                "at most {chargeable_units} at this price: the payment provider's maximum charge in {currency} is {max}"
+            );
+            Problem::invalid_field("max_per_buyer", &expected)
+        }
     }
-    let amounts = describe_amounts(limits);
-    let currency = terms.price.currency;
-    let mut expected =
-        format!("an integer {amounts}: the range that the payment provider can charge in {currency}");
-    if terms.price.amount < limits.min {
-        expected += "; for a lower price, set `payment` to \"none\", or first set `carts` in the group";
-    }
-    Err(Problem::invalid_field("price.amount", &expected))
-}
-
-fn check_buyer_limit(AmountLimits { max, .. }: AmountLimits, terms: &SaleTerms) -> Result<(), Problem> {
-    let unit_price = terms.price.amount;
-    let currency = terms.price.currency;
-    let product_group_limit = terms.max_per_buyer_in_group.unwrap_or(u32::MAX);
-    let buyer_limit = terms.max_per_buyer.min(product_group_limit).min(limits::QUANTITY_MAX);
-    let chargeable_units = max / unit_price.max(1);
-    if u64::from(buyer_limit) <= chargeable_units {
-        return Ok(());
-    }
-    let expected = format!(
-        "at most {chargeable_units} at this price: the payment provider's maximum charge in {currency} is {max}"
-    );
-    Err(Problem::invalid_field("max_per_buyer", &expected))
 }

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use api_model::ProductJson;
-use api_model::request::{Body, PriceBody, ProductBody, Valid};
-use engine::{Money, OmittedIfDefault, PaymentMode, ProductDetails, SaleTerms};
+use api_model::request::{Body, PriceBody, ProductBody, Valid, sale_terms};
+use engine::{Money, OmittedIfDefault, ProductDetails, SaleTerms};
 use serde_json::{Map, Value};
 use utoipa::openapi::Object;
 
@@ -51,7 +51,7 @@ impl ValidatedProduct {
         }
 
         let body = body.check()?;
-        let terms = to_terms(&body)?;
+        let terms = sale_terms(&body).map_err(|fault| ProductBody::invalid_field(fault.field()))?;
         Ok(ValidatedProduct {
             terms,
             paused: body.paused,
@@ -85,32 +85,6 @@ impl ValidatedProduct {
             requires_code: body.requires_code.map_or(stored.requires_code, OmittedIfDefault),
         }
     }
-}
-
-fn to_terms(body: &Valid<ProductBody>) -> Result<SaleTerms, Problem> {
-    let payment_mode = body.payment.unwrap_or(PaymentMode::Provider);
-    let hold_duration_max = payment_mode.hold_duration_max();
-    ProductBody::check_field("hold_seconds", body.hold_seconds <= hold_duration_max)?;
-    ProductBody::check_field("offer_seconds", body.offer_seconds.flatten() <= Some(hold_duration_max))?;
-
-    // The default is the Unix epoch. With the current time as the default, clock skew could delay the opening, and a
-    // repeated `PUT` would change the product.
-    let opens_at = body.opens_at.flatten().unwrap_or_default();
-    let closes_at = body.closes_at.flatten();
-    ProductBody::check_field("closes_at", closes_at.is_none_or(|closes_at| closes_at > opens_at))?;
-
-    Ok(SaleTerms {
-        name: body.name.clone(),
-        price: Money { amount: body.price.amount, currency: body.price.currency },
-        stock: body.stock,
-        max_per_buyer: body.max_per_buyer,
-        max_per_buyer_in_group: body.max_per_buyer_in_group.flatten(),
-        hold_duration: body.hold_seconds,
-        opens_at,
-        closes_at,
-        payment_mode,
-        lane_count: body.lanes,
-    })
 }
 
 /// Rejects a body whose `id` differs from the id in the path. Such a body describes another product, and

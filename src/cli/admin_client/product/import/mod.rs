@@ -9,9 +9,7 @@ use std::path::{Path, PathBuf};
 
 use api_model::{ClusterStatus, ListPageJson, ProductJson};
 use catalog::{Catalog, ClusterState, ImportPlan, ParseOptions, SizeLimits, StockMeaning};
-use config::product_input::{
-    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
-};
+use config::product_input::{now, parse_decimal_separator, parse_stock_meaning, parse_time};
 use jiff::tz::TimeZone;
 
 use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, input_file};
@@ -197,7 +195,7 @@ async fn plan_catalog(
         Some(has_provider) => has_provider,
         None => older_server_has_provider(&api).await?,
     };
-    let provider_limits = has_provider.then_some(provider_charge_limits as fn(&str) -> _);
+    let provider_limits = has_provider.then_some(payment::amount_limits as fn(_) -> _);
     let shard_count =
         u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
     let products = list_products(&api).await?;
