@@ -4,7 +4,7 @@ use engine::access::{AccessModeKind, AccessView, DrawPhase, DrawView, QueueState
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{ApiEnum, Word, schemas, time_text};
+use crate::{ApiEnum, ScheduleWarning, Word, schemas, time_text};
 
 /// The state of a product group's queue. Unless `mode` is `queue`, every field after `mode` is null.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -178,15 +178,16 @@ pub fn draw_phase_conflict(phase: DrawPhase) -> String {
 
 impl AccessModeJson {
     /// Says how the queue or draw does not fit products that open at `opens_at`. Times compare like their text.
-    pub fn schedule_warning(&self, opens_at: &str, now: &str) -> Option<String> {
+    pub fn schedule_warning(&self, opens_at: &str, now: &str) -> Option<(ScheduleWarning, String)> {
         let opens_at = opens_at.max(now);
         if let Some(draw) = self.draw.as_ref().filter(|_| self.mode == AccessModeKind::Draw) {
             let closes_at = &*draw.closes_at;
             return (now < closes_at && closes_at < opens_at).then(|| {
-                format!(
+                let text = format!(
                     "the draw still closes at {closes_at}, so its winners get their units before the \
                      products open; to move it, schedule the group with `draw_closes_at` (--draw-closes-at)"
-                )
+                );
+                (ScheduleWarning::DrawClosesEarlier, text)
             });
         }
         let queue_opens_at = self.queue.as_ref()?.opens_at.as_deref().unwrap_or(now).max(now);
@@ -196,7 +197,8 @@ impl AccessModeJson {
             time if time < opens_at => format!("the queue still opens at {time}, and shuffles too early"),
             time => format!("the queue still opens at {time}, and only presale buyers can buy earlier"),
         };
-        Some(format!("{cause}; to change that, set the queue again with the opening time {opens_at}"))
+        let text = format!("{cause}; to change that, set the queue again with the opening time {opens_at}");
+        Some((ScheduleWarning::QueueNotMoved, text))
     }
 }
 

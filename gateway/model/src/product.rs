@@ -6,7 +6,9 @@ use engine::view::{Adjustment, ProductView};
 use engine::{PaymentMode, ProductDetails, ProductStatus, SaleTerms, Stock, UnixMillis};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use utoipa::openapi::schema::{Array, ArrayBuilder};
 
+use crate::ScheduleWarning;
 use crate::{Word, metadata_map, schemas, time_text};
 
 /// An item for sale.
@@ -95,6 +97,14 @@ pub struct ProductGroupChangeJson {
     /// How the group's queue or draw does not fit a new opening time. Omitted if it does.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub warnings: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    #[schema(schema_with = warning_codes_schema)]
+    pub warning_codes: Vec<Word<ScheduleWarning>>,
+}
+
+fn warning_codes_schema() -> Array {
+    let description = "The code of each of the `warnings`, in their order.";
+    ArrayBuilder::new().items(schemas::enum_of::<ScheduleWarning>()).description(Some(description)).build()
 }
 
 /// The gross price of one unit.

@@ -50,6 +50,22 @@ api_enum!(SetupWarning {
     NoLimit => "no_limit",
 });
 
+/// Something that a new opening time leaves as it was.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScheduleWarning {
+    QueueNotMoved,
+    DrawClosesEarlier,
+    DrawStaysOpen,
+    AdmissionsNotExtended,
+}
+
+api_enum!(ScheduleWarning {
+    QueueNotMoved => "queue_not_moved",
+    DrawClosesEarlier => "draw_closes_earlier",
+    DrawStaysOpen => "draw_stays_open",
+    AdmissionsNotExtended => "admissions_not_extended",
+});
+
 /// A sale's state, and the times between which buyers can come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SaleOutlook {

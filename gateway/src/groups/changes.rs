@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use api_model::request::{Body, PUBLIC_DRAW_DELAY_SECONDS_MIN, ScheduleBody};
-use api_model::{AccessModeJson, ProductGroupChangeJson, time_text};
+use api_model::{AccessModeJson, ProductGroupChangeJson, ScheduleWarning, time_text};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::access::{AccessConflict, AccessView, DrawPhase};
@@ -130,7 +130,8 @@ async fn submit_group_change(
             products: product_count,
             changed: changed_count,
             skipped: skipped_count,
-            warnings,
+            warning_codes: warnings.iter().map(|&(code, _)| code.into()).collect(),
+            warnings: warnings.into_iter().map(|(_, text)| text).collect(),
         },
     );
     Ok(responses::with_replayed_header(response, output.replayed))
@@ -154,7 +155,11 @@ async fn draw_closing(
     })
 }
 
-fn schedule_warnings(access: &AccessView, opens_at: UnixMillis, has_moved_draw: bool) -> Vec<String> {
+fn schedule_warnings(
+    access: &AccessView,
+    opens_at: UnixMillis,
+    has_moved_draw: bool,
+) -> Vec<(ScheduleWarning, String)> {
     let now = time::now();
     let mut warnings = Vec::from_iter(
         AccessModeJson::new(access, None).schedule_warning(&time_text(opens_at), &time_text(now)),
@@ -162,13 +167,13 @@ fn schedule_warnings(access: &AccessView, opens_at: UnixMillis, has_moved_draw: 
     // A queue withholds this count while a buyer has an admission out of turn.
     let has_presale_admissions = access.queue.as_ref().is_some_and(|queue| queue.departed_total.is_none());
     if has_presale_admissions && opens_at > now {
-        warnings
-            .push("presale admissions keep their deadline; admit the buyers again to extend it".to_owned());
+        let text = "presale admissions keep their deadline; admit the buyers again to extend it";
+        warnings.push((ScheduleWarning::AdmissionsNotExtended, text.to_owned()));
     }
     let has_open_entries = access.draw.as_ref().is_some_and(|draw| draw.progress.phase == DrawPhase::Open);
     if has_moved_draw && has_open_entries && opens_at > now {
-        warnings
-            .push("the draw already has entries, so it keeps them and stays open until it closes".to_owned());
+        let text = "the draw already has entries, so it keeps them and stays open until it closes";
+        warnings.push((ScheduleWarning::DrawStaysOpen, text.to_owned()));
     }
     warnings
 }

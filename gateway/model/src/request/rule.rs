@@ -120,13 +120,10 @@ impl Description {
         Description { null_clause: clause.into(), ..self }
     }
 
-    /// Replaces the text with `wording`, in which `{}` stands for the rule's own. A wording that mentions null says
-    /// what it means, and so replaces the null clause too.
+    /// Replaces the text with `wording`, in which `{}` stands for the rule's own without its null clause.
     pub(super) fn worded(mut self, wording: &str) -> Description {
         self.expected = wording.replace("{}", &self.expected);
-        if wording.contains("null") {
-            self.null_clause.clear();
-        }
+        self.null_clause.clear();
         self
     }
 

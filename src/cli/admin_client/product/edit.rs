@@ -264,7 +264,7 @@ async fn schedule_warning(api: &ApiClient, group: &str) -> Result<Option<String>
     if openings.clone().any(|time| access.schedule_warning(time, &now).is_none()) {
         return Ok(None);
     }
-    Ok(openings.min().and_then(|time| access.schedule_warning(time, &now)))
+    Ok(openings.min().and_then(|time| access.schedule_warning(time, &now)).map(|(_, text)| text))
 }
 
 fn describe_changes(old: &Value, new: &Value) -> String {

@@ -155,11 +155,6 @@ export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
                     cause: error,
                 });
             }
-            if (!base && error instanceof Error && error.message.includes("upgraded")) {
-                const remedy =
-                    "The cluster is starting or being upgraded. Retry later, or clear the limits on leniency under More options.";
-                throw new Error(remedy, { cause: error });
-            }
             if (statusOf(error) !== 412) rejectField(form, error);
             if (!base) form.reject({ name: "This name is in use. Choose another." });
             onChange();
