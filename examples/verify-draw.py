@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks the proof of a flashsale draw offline. It shares no code with the server.
 
-Requires Python 3.11 and `pip install py-arkworks-bls12381`. Exits with status 1 unless the proof is valid.
+Requires Python 3.15 and `pip install py-arkworks-bls12381`. Exits with status 1 unless the proof is valid.
 """
 
 import argparse

@@ -42,6 +42,7 @@ static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
                 )
                 .args(["--batch-mode", "--quiet", "--file"])
                 .arg(pom)
+                .arg("enforcer:enforce")
                 .arg("org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies")
                 .arg(format!("-DoutputDirectory={}", partial_dir.display())),
         );

@@ -1,6 +1,7 @@
 //! HTTP/2 connections that the load generator's clients share.
 //!
-//! The client is minimal, like that for HTTP/1.1. With the `h2` crate, the generator needs more CPU time than a node.
+//! The client is minimal, like that for HTTP/1.1. With the `h2` crate, the generator needs more CPU time than a node,
+//! which would lower the load that a rehearsal can make.
 
 mod hpack;
 mod session;
