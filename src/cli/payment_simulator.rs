@@ -53,8 +53,8 @@ pub struct Args {
         verbatim_doc_comment
     )]
     virtual_clock: Option<Option<SystemTime>>,
-    /// Has no effect.
-    #[arg(long = "strict", hide = true)]
+    /// Has no effect, because the simulator is always strict.
+    #[arg(long = "strict")]
     _strict: bool,
     /// Print one JSON object when ready, instead of text.
     #[arg(long)]

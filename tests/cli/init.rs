@@ -69,7 +69,7 @@ fn caddy_runs_as_a_service_passes_addresses_on_and_closes_idle_connections_first
     let report = run_flashsale(&["config", "check", "--config", path_str(&config)], &env).stdout;
     assert!(fs::read_to_string(&config).expect("a file").contains("\nshards = 3\n"));
     let line = report.lines().find(|line| line.contains("idle_timeout")).expect(&report);
-    let idle_timeout = line.split([' ', '"']).find_map(|word| api_model::parse_duration(word)).expect(line);
+    let idle_timeout = line.split([' ', '"']).find_map(api_model::parse_duration).expect(line);
     assert!(api_model::parse_duration(directive("keepalive ")).expect("a duration") < idle_timeout);
 }
 

@@ -145,7 +145,7 @@ async fn charges_and_returns_are_shown_and_exported() {
         ["3", "2", ""]
     );
     let packing_list = "order export --preset packing-list --columns product_name,quantity_to_ship";
-    fixture.run_expecting(packing_list, 0, "\"product_name\",\"quantity_to_ship\"\n\"shoe\",\"1\"\n").await;
+    fixture.run_expecting(packing_list, 0, "held back 1 order").await;
     fixture.run_expecting("order export --columns id,colour", 2, "use metadata.KEY or one of id,").await;
     fixture.run_expecting("order export --format xlsx --bom", 2, "need --format csv").await;
     fixture.run_expecting("order list", 0, "3         2  33.15 USD").await;

@@ -220,6 +220,7 @@ async fn every_client_command_works_against_the_admin_listeners() {
     operator.run_refused(check, "no product that is paid through Stripe").await;
     let number = orders["data"][0]["number"].as_str().expect("a number").to_lowercase();
     operator.run(&format!("order edit #{number} --set email=zoe@example.org"), order).await;
+    operator.run(&format!("order clear {order} --reason refund_failed"), order).await;
     operator.run(&format!("order resend {order}"), "sent again").await;
     operator.run(&format!("order note {order} Fragile"), "").await;
     operator.run(&format!("order show {order}"), "Fragile").await;

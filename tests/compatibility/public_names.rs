@@ -18,8 +18,8 @@ use super::sample_sale::{
 };
 use super::{cli_runner, declared_names, openapi};
 
-/// The changelog has the upgrade step for each of these.
-const REMOVED_NAMES: [&str; 1] = [".api_version"];
+/// A removal that a program can notice has its upgrade step in the changelog.
+const REMOVED_NAMES: [&str; 2] = [".api_version", "/v1/shop-ids 200 application/json.data[]: \"null\""];
 
 #[tokio::test]
 async fn released_names_still_exist() {

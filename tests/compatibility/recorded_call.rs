@@ -1,6 +1,8 @@
 //! Records API calls and repeats them later. A later response may add fields, but must not change or remove
 //! any.
 
+use std::borrow::Cow;
+
 use cluster::{Api, ApiRequest, ApiResponse, wait_until_empty};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -72,6 +74,18 @@ impl RecordedCall {
             return vec![format!("{location}returned {actual:?}")];
         }
         breaking_differences(&location, &self.response, &actual.body)
+    }
+
+    /// Leaves out what a restore changes: it ends the staff tokens.
+    pub(crate) fn after_restore(mut self) -> RecordedCall {
+        if self.path == "/v1/tokens" {
+            let tokens = self.response["data"].as_array_mut().into_iter().flatten();
+            for token in tokens.filter_map(Value::as_object_mut).filter(|token| token["revoked_at"].is_null())
+            {
+                token.remove("revoked_at");
+            }
+        }
+        self
     }
 
     /// Asserts that a node replays the request. Its build may be older, and so lack fields of the recorded response.
@@ -161,7 +175,14 @@ pub(crate) fn json_array(value: &Value) -> &[Value] {
 
 /// Lists the values of `expected` that are missing or different in `actual`. Added object fields are allowed.
 pub(crate) fn breaking_differences(location: &str, expected: &Value, actual: &Value) -> Vec<String> {
-    match (expected, actual) {
+    // Up to 0.7.0, an order that must not ship still had units to ship.
+    let mut expected = Cow::Borrowed(expected);
+    if !json_array(&actual["do_not_ship"]).is_empty() && expected["lines"].is_array() {
+        let lines = expected.to_mut()["lines"].as_array_mut().into_iter().flatten();
+        lines.filter_map(|line| line.get_mut("quantity_to_ship")).for_each(|units| *units = 0.into());
+    }
+
+    match (&*expected, actual) {
         (Value::Object(expected), Value::Object(actual)) => expected
             .iter()
             .flat_map(|(name, expected)| match actual.get(name) {
@@ -182,7 +203,7 @@ pub(crate) fn breaking_differences(location: &str, expected: &Value, actual: &Va
         {
             Vec::new()
         }
-        _ if expected == actual => Vec::new(),
+        _ if *expected == *actual => Vec::new(),
         _ => vec![format!("{location} was {expected} and is {actual}")],
     }
 }

@@ -170,7 +170,9 @@ async fn verify_restore_of_whole_sale(
     check_cluster_state(cluster, &[]).await;
     // A restored cluster rejects the original cluster's event cursors.
     let calls = release.read_jsonl::<RecordedCall>("nodes-responses.jsonl");
-    for call in calls.iter().filter(|call| !call.path.starts_with("/v1/events")) {
+    for call in
+        calls.into_iter().filter(|call| !call.path.starts_with("/v1/events")).map(RecordedCall::after_restore)
+    {
         assert_eq!(call.replay_and_compare(&cluster.api, 1).await, [""; 0]);
     }
     receiver.await_events(&index_by_id(&release.read_jsonl::<Value>("undelivered-events.jsonl"))).await;
@@ -178,7 +180,7 @@ async fn verify_restore_of_whole_sale(
         rules_3::verify_credentials(release, cluster).await;
     }
     if release.rules >= 4 {
-        Credentials::read(release).renew_passes(&cluster.api).await.verify(cluster).await;
+        Credentials::read(release).after_restore(&cluster.api).await.verify(cluster).await;
     }
 }
 
@@ -188,7 +190,7 @@ async fn verify_data_directories(release: Release) {
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
     release.unpack_directory(&cluster.file_path(""), "nodes");
     start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
-    verify_recorded_responses(release, &cluster, "nodes-responses.jsonl").await;
+    verify_recorded_responses(&cluster, release.read_jsonl("nodes-responses.jsonl")).await;
 
     let undelivered_events = index_by_id(&release.read_jsonl::<Value>("undelivered-events.jsonl"));
     receiver.await_events(&undelivered_events).await;
@@ -208,7 +210,7 @@ async fn verify_data_directories(release: Release) {
     cluster.kill(&NODE_IDS);
     // The open sign-in lasts 15 minutes from the start of the recording, and must outlast the replays.
     start_at_recorded_time(release, &mut cluster, Duration::from_secs(300)).await;
-    verify_recorded_responses(release, &cluster, "nodes-responses.jsonl").await;
+    verify_recorded_responses(&cluster, release.read_jsonl("nodes-responses.jsonl")).await;
     if release.rules >= 4 {
         Credentials::read(release).verify(&cluster).await;
     }
@@ -237,14 +239,15 @@ async fn verify_backup(release: Release) {
     start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
     assert_eq!(record_get(&cluster.api, 1, "/v1/cluster").await.response["paused"], true);
     cli_runner::run_cli(&cluster, "cluster resume").await;
-    verify_recorded_responses(release, &cluster, "backup-responses.jsonl").await;
+    let calls = release.read_jsonl("backup-responses.jsonl");
+    verify_recorded_responses(&cluster, calls.into_iter().map(RecordedCall::after_restore).collect()).await;
     if release.rules >= 6 {
         let recorded = index_by_id(&release.read_jsonl::<Value>("backup-events.jsonl"));
         let restored = index_by_id(&poll_events(&cluster.api, 1, &mut None).await);
         assert_eq!(breaking_differences("", &recorded, &restored), [""; 0]);
     }
     if release.rules >= 4 {
-        Credentials::read(release).renew_passes(&cluster.api).await.verify(&cluster).await;
+        Credentials::read(release).after_restore(&cluster.api).await.verify(&cluster).await;
     }
     verify_sale_continues(release, &cluster).await;
 }
@@ -265,10 +268,10 @@ pub(crate) async fn start_at(cluster: &mut Cluster, nodes: &[u64], time: SystemT
     cluster.start_and_wait(nodes).await;
 }
 
-async fn verify_recorded_responses(release: Release, cluster: &Cluster, responses_file: &str) {
+async fn verify_recorded_responses(cluster: &Cluster, calls: Vec<RecordedCall>) {
     check_cluster_state(cluster, &[]).await;
     let mut differences = Vec::new();
-    for calls in release.read_jsonl::<RecordedCall>(responses_file).chunks(32) {
+    for calls in calls.chunks(32) {
         for node in NODE_IDS {
             let replays = calls.iter().map(|call| call.replay_and_compare(&cluster.api, node));
             differences.extend(join_all(replays).await.concat());

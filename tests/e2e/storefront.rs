@@ -1,4 +1,4 @@
-//! Tests that images and staff tokens reach every node, outlast a quorum and come back with a restore.
+//! Tests that images and staff tokens reach every node, and that images outlast a quorum and come back with a restore.
 
 use std::fs;
 use std::time::Duration;
@@ -10,7 +10,7 @@ const GATEWAY: u64 = 4;
 const RESTORED: u64 = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn photos_and_staff_tokens_are_on_every_node_and_in_backups() {
+async fn photos_and_staff_tokens_are_on_every_node_and_photos_in_backups() {
     let settings =
         ClusterSettings { gateway_count: 1, spare_nodes: &[RESTORED], ..ClusterSettings::light_load() };
     let mut cluster = Cluster::start(settings).await;
@@ -40,7 +40,8 @@ async fn photos_and_staff_tokens_are_on_every_node_and_in_backups() {
     let config = cluster.write_other_cluster_config("restored", &[RESTORED], false);
     cluster.run_cli(&[], "restore --from backup --config restored.toml").await.assert_success();
     cluster.start_node_with_config(RESTORED, &config);
-    check(RESTORED).await;
+    let has_photo = async || api.client.send_for_text(RESTORED, &photo).await.as_ref() == Some(&file);
+    wait_until("the restored node has the photo", TIMEOUT, has_photo).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

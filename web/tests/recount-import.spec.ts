@@ -145,7 +145,9 @@ test("a shortfall from the stock dialog protects payments", async ({ page, clust
 test("a file that is not UTF-8 is imported once its encoding is chosen", async ({ page, cluster }) => {
     await signIn(page, cluster, "#/products/import");
     const buffer = Buffer.from("id,name,price,currency,stock\ncup,Café cup,5,EUR,3\n", "latin1");
-    await page.getByLabel("File", { exact: true }).setInputFiles({ name: "a.csv", mimeType: "text/csv", buffer });
+    await page
+        .getByLabel("File", { exact: true })
+        .setInputFiles({ name: "a.csv", mimeType: "text/csv", buffer });
     await expect(page.getByLabel("Encoding")).toHaveCount(0);
     await page.getByRole("button", { name: "Preview" }).click();
     await expect(page.getByText("line 2")).toBeVisible();
@@ -153,7 +155,7 @@ test("a file that is not UTF-8 is imported once its encoding is chosen", async (
     await page.getByLabel("Encoding").selectOption("windows-1252");
     await page.getByRole("button", { name: "Preview" }).click();
     await page.getByRole("button", { name: "Import 1 product" }).click();
-    await expect.poll(async () => (await cluster.call("GET", "/v1/products")).data).toContainEqual(
-        expect.objectContaining({ id: "cup", name: "Café cup" }),
-    );
+    await expect
+        .poll(async () => (await cluster.call("GET", "/v1/products")).data)
+        .toContainEqual(expect.objectContaining({ id: "cup", name: "Café cup" }));
 });

@@ -21,7 +21,7 @@ use crate::rows::parsed_product::ParsedProduct;
 use crate::rows::product_rows::ParsedSheet;
 use crate::values::field::{check_range, format_api_time};
 use crate::values::message::{self, Message};
-use crate::values::{money, product_id};
+use crate::values::product_id;
 
 /// The state that an import is planned against.
 #[derive(Clone, Copy, Debug)]

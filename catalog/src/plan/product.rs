@@ -52,4 +52,5 @@ pub fn diff(old: &Value, new: &Value) -> Vec<FieldChange> {
 }
 
 /// The fields of a product that only the server sets.
-const READ_ONLY_FIELDS: [&str; 6] = ["id", "status", "current_stock", "revision", "created_at", "stream_url"];
+pub const READ_ONLY_FIELDS: [&str; 6] =
+    ["id", "status", "current_stock", "revision", "created_at", "stream_url"];

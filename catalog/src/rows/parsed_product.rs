@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use api_model::Word;
 use api_model::request::ProductBody;
-use api_model::{ProductJson, Word};
 use engine::limits;
 use serde_json::{Map, Value};
 
@@ -20,7 +20,7 @@ use crate::values::field::{
     check_range, format_api_time, parse_bool, parse_payment_mode, parse_sku, validate_as,
 };
 use crate::values::header::{is_among, normalize_header};
-use crate::values::message::{self, Message};
+use crate::values::message::Message;
 use crate::values::{html, money, number, product_id, text, time};
 
 /// One product as parsed from a file.
@@ -111,8 +111,8 @@ impl ParsedProduct {
             position: or_cleared(record, "position", read_count(record, "position", 0..=u32::MAX.into())?),
             requires_code: record.parse("requires_code", parse_bool)?.map(Some),
             sku: sku.clone().map(Some),
-            name: name.clone(),
-            description: or_cleared(record, "description", description.clone()),
+            name,
+            description: or_cleared(record, "description", description),
             image_url: or_cleared(record, "image_url", image_url),
             payment: record.parse("payment", parse_payment_mode)?.map(Word::new),
             opens_at: or_cleared(record, "opens_at", opens_at),

@@ -109,8 +109,6 @@ remedies! {
     PARENT_ROW = "parent_row",
         "to sell it too, pass --ignore \"{}\"",
         "to sell it too, skip the column with the `ignore` option";
-        "to change it, edit the cell or use `product update --{}`",
-        "to change it, edit the cell or the product";
     CHOOSE_GROUP = "group_needed",
         "choose the sale with --group, or use a sheet with an id column",
         "choose the sale with the `group` option, or use a sheet with an id column";

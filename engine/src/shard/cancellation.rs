@@ -17,6 +17,7 @@ use crate::state::products::cancellations::{Cancellation, RecordId};
 use crate::types::archive::ArchiveFile;
 use crate::types::cancellation::{AttentionReason, CancellationView};
 use crate::types::command::Refund;
+use crate::types::limits::CANCELLATION_STEPS_PER_BATCH;
 use crate::types::operator::Activity;
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, ReservationStatus};
 use crate::types::{EventPayload, Feature, GroupId, InvalidField, OrderId, RefundId, Refusal};

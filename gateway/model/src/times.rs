@@ -59,6 +59,8 @@ pub fn whole_seconds_text(time: SystemTime) -> String {
 pub fn parse_rfc3339(text: &str) -> Option<UnixMillis> {
     let nanos = match text.parse::<Timestamp>() {
         Ok(time) => time.as_nanosecond(),
+        // `time` takes any character between the date and the time.
+        Err(_) if !matches!(text.as_bytes().get(10), Some(b'T' | b't' | b' ')) => return None,
         Err(_) => UtcDateTime::parse(text, &Rfc3339).ok()?.unix_timestamp_nanos(),
     };
     u64::try_from(nanos / 1_000_000).ok().map(UnixMillis)

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access::{AccessCommand, AccessListName, EntryStatus, ExclusionExtension};
 use engine::limits::ADMIT_BUYERS_MAX;
-use engine::{BuyerId, Command, Feature, GroupId, ProductId, Query};
+use engine::{BuyerId, Command, GroupId, ProductId, Query};
 
 use super::entry_lists::{EXPORT_PAGE_SIZE, read_page};
 use super::mode::{BUYER_LIST_BYTES_MAX, access_command_response};

@@ -6,7 +6,7 @@ use std::time::Instant;
 use api_model::request::{Body, ErasureBody};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{BuyerId, Feature, Query, ShardId, ShardResponse};
+use engine::{BuyerId, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::STAFF_TOKENS_PER_PAGE;
 use engine::operator::Revocation;
-use engine::{ActivityText, Command, ConflictingStatus, Feature, Query, Refusal, ShardResponse, UnixMillis};
+use engine::{ActivityText, Command, ConflictingStatus, Query, Refusal, ShardResponse, UnixMillis};
 
 use crate::backend_api::OPERATOR_SHARD;
 use crate::handler::api_request::ApiRequest;

@@ -8,9 +8,7 @@ use engine::access::AccessCommand;
 use engine::types::gate::{GateAction, GateReport, GateReportExtension, GateStock, VISITS_PER_REPORT};
 use engine::types::quota::units_over_quota;
 use engine::view::ProductView;
-use engine::{
-    Command, Feature, GroupId, ProductFilter, ProductId, ProductStatus, Query, ShardId, ShardResponse,
-};
+use engine::{Command, GroupId, ProductFilter, ProductId, ProductStatus, Query, ShardId, ShardResponse};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;

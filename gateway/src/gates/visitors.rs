@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use engine::access::{AccessCommand, EntryStatus, QueueState};
 use engine::storefront::ImageId;
 use engine::types::gate::{Entrance, GateAction, GatePlace};
-use engine::{BuyerId, Command, Feature, GroupId, ProductId, Query, ShardResponse};
+use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde::Serialize;
 use utoipa::{ToSchema, openapi};

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use catalog::image::appended_thumbnail;
 use engine::storefront::{ImageFormat, ImageId, StorefrontCommand, StorefrontView};
-use engine::{Command, Feature, Query, ShardResponse};
+use engine::{Command, Query, ShardResponse};
 use futures_util::stream;
 
 use super::context::{HandlerContext, with_deadline};

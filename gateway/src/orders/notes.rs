@@ -3,7 +3,7 @@
 use api_model::request::NoteBody;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Command, Feature, OrderId, OrderNote, Query, ShardResponse};
+use engine::{Command, OrderId, OrderNote, Query, ShardResponse};
 
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, get, put};

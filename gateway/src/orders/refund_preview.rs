@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::line_refunds::{self, LinePreview};
 use engine::view::RefundView;
-use engine::{Feature, InvalidField, OrderId, Query, Refusal, ShardResponse};
+use engine::{InvalidField, OrderId, Query, Refusal, ShardResponse};
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -3,7 +3,7 @@
 use api_model::ShopIdsJson;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Feature, Query, ShardId, ShardResponse};
+use engine::{Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
 
 use crate::handler::api_request::ApiRequest;

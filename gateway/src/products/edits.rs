@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
 use engine::view::ProductView;
-use engine::{Command, Feature, GroupId, Money, ProductId, ProductStatus, Query, SaleTerms, ShardResponse};
+use engine::{Command, GroupId, Money, ProductId, ProductStatus, Query, SaleTerms, ShardResponse};
 use utoipa::openapi::Object;
 
 use super::product_body::{ProductPatch, ValidatedProduct, check_id};
@@ -121,7 +121,7 @@ async fn put_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> 
         context
             .submit_product_edit(
                 &id,
-                build_write_command(&context, &id, validated_product, None, if_revision),
+                build_write_command(&id, validated_product, None, if_revision),
                 None,
                 request.deadline,
             )

@@ -7,7 +7,7 @@ use api_model::{AdjustmentJson, StockJson};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{AdjustStock, ChangeStock, RecountOptions, StockChange};
-use engine::{Command, Feature, KeyForCommand, ProductId, ShardResponse, Stock};
+use engine::{Command, KeyForCommand, ProductId, ShardResponse, Stock};
 
 use super::edits::required_revision;
 use super::reads;

@@ -12,8 +12,8 @@ use engine::command::{Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, Feature, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId,
-    ReservationId, ScopedIdempotencyKey, ShardId,
+    BuyerId, Command, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId, ReservationId,
+    ScopedIdempotencyKey, ShardId,
 };
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, ready};

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use api_model::diagnosis::diagnose;
-use api_model::{ApiEnum, ClusterProblem, ClusterProblemCode, ClusterStatus, Severity};
+use api_model::{ApiEnum, ClusterProblem, ClusterProblemCode, Severity};
 use serde_json::{Value, json};
 
 const NOON: &str = "2030-01-10T12:00:00.000Z";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{Feature, ShardId};
+use engine::ShardId;
 use raft::blocking;
 use raft::log::Doubt;
 use raft::peer::{

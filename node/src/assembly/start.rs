@@ -180,7 +180,7 @@ impl Node {
 
         let repeats = Arc::new(Repeats::read(&*disk, data_dir.path())?);
         let replica_deps = ReplicaDeps {
-            repeats: Arc::clone(&repeats),
+            repeats: Arc::new(repeats.commands()),
             config: config.clone(),
             raft_config: config.raft_config().validate()?,
             disk: Arc::clone(&disk),
@@ -240,7 +240,6 @@ impl Node {
         let orders = Arc::new(Orders {
             config: Arc::clone(&config),
             replicas: replicas.clone(),
-            peers: peers.clone(),
             router: router.clone(),
             archive: archive.clone(),
             remote_reads: remote_reads.clone(),

@@ -25,12 +25,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
 use super::restore::{BackupFiles, Error, io_error, read_snapshot};
+use crate::base::REPEATS_FILE;
 use crate::reads::orders::Orders;
 use crate::replica::shard::request::ShardOp;
 use crate::storage::event_journal::backup_files;
 use crate::storage::order_archive::format;
 
-pub(crate) const REPEATS_FILE: &str = "repeats";
 const MAGIC: [u8; 8] = *b"FLASHREP";
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -88,8 +88,11 @@ impl Repeats {
         })
     }
 
-    pub(crate) fn commands(&self, shard: ShardId) -> Vec<Command> {
-        self.0.get(&shard).into_iter().flatten().map(Repeat::command).collect()
+    pub(crate) fn commands(&self) -> BTreeMap<ShardId, Vec<Command>> {
+        self.0
+            .iter()
+            .map(|(&shard, repeats)| (shard, repeats.iter().map(Repeat::command).collect()))
+            .collect()
     }
 
     pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Repeats, data_dir::Error> {

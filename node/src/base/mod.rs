@@ -14,3 +14,6 @@ pub(crate) mod prehashed_map;
 pub(crate) mod random;
 pub mod randomness_beacon;
 pub(crate) mod windowed_min;
+
+/// The file in which a restore leaves the erasures and revocations to repeat.
+pub(crate) const REPEATS_FILE: &str = "repeats";

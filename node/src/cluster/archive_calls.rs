@@ -8,7 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
-use engine::{Feature, ProductId, ShardId};
+use engine::{ProductId, ShardId};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use raft::peer::{self, PeerPool, PeerRefusal};
@@ -18,7 +18,6 @@ use tokio::time::{Instant, timeout};
 use crate::base::peer_call::{Call, PerVariant, Reply, call};
 use crate::cluster::view::ClusterView;
 use crate::replica::Replica;
-use crate::replica::replicas::ReplicaSlot;
 use crate::storage::order_archive::{Archive, ArchiveView, file_name, files_to_verify, verify_stored_file};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);

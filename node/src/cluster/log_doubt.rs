@@ -17,7 +17,6 @@ use engine::ShardId;
 use futures_util::future::{BoxFuture, join_all};
 use openraft::raft::VoteRequest;
 use raft::log::Doubt;
-use raft::peer::{Error, PeerRefusal};
 use raft::types::{LeaderId, LogId, NodeId, Vote};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, info, warn};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Feature, ShardId};
+use engine::ShardId;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::time::sleep;

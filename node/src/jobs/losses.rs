@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engine::{Command, CommandResult, Feature};
+use engine::{Command, CommandResult};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 

@@ -6,10 +6,8 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::saga::{PaymentTaskReport, ProviderResult};
-use engine::{
-    AccountName, Command, CommandResult, DurationMillis, Feature, ShardId, SubmitError, UnixMillis,
-};
+use engine::saga::PaymentTaskReport;
+use engine::{AccountName, Command, CommandResult, DurationMillis, ShardId, SubmitError, UnixMillis};
 use payment::Provider;
 use payment::client::Transport;
 use payment::config::Config;
@@ -17,7 +15,6 @@ use payment::rate_limit::AdmissionControl;
 use payment::saga::{ReportError, ReportStatus, ReportWriter, RetryPolicy, SagaCore};
 use payment::webhook::WebhookVerifier;
 use tokio::time::Instant;
-use tracing::warn;
 use uuid::Uuid;
 
 use crate::jobs::provider_events::EventPoller;

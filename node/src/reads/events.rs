@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{ConsumerName, Event, EventBlock, Feature, ShardId, UnixMillis, codec};
+use engine::{ConsumerName, Event, EventBlock, ShardId, UnixMillis, codec};
 use raft::peer::PeerPool;
 
 use crate::cluster::journal_repair;

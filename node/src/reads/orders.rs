@@ -8,16 +8,14 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use engine::archive::{ArchivedOrder, RestoreOrder};
 use engine::{
-    BuyerId, Command, CommandResult, ConflictingStatus, Feature, IntentId, OrderId, Query, RefundId, Refusal,
+    BuyerId, Command, CommandResult, ConflictingStatus, IntentId, OrderId, Query, RefundId, Refusal,
     ReservationId, Shard, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::{BoxFuture, join_all};
-use raft::peer::PeerPool;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::debug;
 
 use crate::base::config::Config;
-use crate::cluster::archive_calls;
 use crate::reads::remote::{RemoteRead, RemoteReadState};
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::clock::ClockReading;
@@ -97,7 +95,6 @@ pub(crate) enum OrderLocation {
 pub struct Orders {
     pub(crate) config: Arc<Config>,
     pub(crate) replicas: Replicas,
-    pub(crate) peers: PeerPool,
     pub(crate) router: ShardRouter,
     pub(crate) archive: Archive,
     pub(crate) remote_reads: RemoteReadState,

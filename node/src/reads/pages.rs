@@ -4,7 +4,7 @@ use std::io;
 
 use engine::record_lists::{ListCursor, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{Feature, OrderId, Query, ReservationId, ShardId, ShardResponse, SubmitError};
+use engine::{OrderId, Query, ReservationId, ShardId, ShardResponse, SubmitError};
 
 use super::remote::{REMOTE_READ_TIMEOUT, RemoteRead};
 use crate::reads::orders::Orders;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine::snapshot::StateSnapshot;
-use engine::{Feature, ShardId, UnixMillis};
+use engine::{ShardId, UnixMillis};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use raft::members::Members;

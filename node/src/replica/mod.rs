@@ -23,7 +23,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use engine::{Feature, ShardId};
+use engine::ShardId;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::RaftLogStorage;
@@ -40,7 +40,6 @@ use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::backup::repeats::Repeats;
 use crate::base::config::Config;
 use crate::base::error::Error;
 use crate::replica::access_tasks::{AccessTaskPublisher, AccessTaskReceiver};
@@ -120,7 +119,8 @@ pub(crate) struct ReplicaDeps {
     pub(crate) stock_lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) payment_admission: SharedPaymentAdmission,
-    pub(crate) repeats: Arc<Repeats>,
+    /// What the first leader of each shard proposes after a restore.
+    pub(crate) repeats: Arc<std::collections::BTreeMap<ShardId, Vec<engine::Command>>>,
 }
 
 /// A shard's state as of its snapshot, or an empty state if it has none.
@@ -206,7 +206,7 @@ impl Replica {
 
         let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
-            .with_repeats(if is_restored { deps.repeats.commands(shard) } else { Vec::new() })
+            .with_repeats(deps.repeats.get(&shard).filter(|_| is_restored).cloned().unwrap_or_default())
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
         let event_journal =
             Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::EventJournal)?;

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{
-    AttemptKey, Command, CommandResult, KeyScope, Query, Refusal, ShardId, ShardResponse, SubmitError,
-};
+use engine::{AttemptKey, CommandResult, KeyScope, Query, Refusal, ShardId, ShardResponse, SubmitError};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{CommandResult, Feature, KeyScope, OmittedIfDefault, SubmitError, UnixMillis};
+use engine::{CommandResult, KeyScope, OmittedIfDefault, SubmitError, UnixMillis};
 use futures_util::future::BoxFuture;
 use raft::types::NodeId;
 use tokio::sync::watch;
@@ -312,16 +312,16 @@ mod tests {
         let cached = CachedLeader::new(info, reading_at(50_000));
         let op: ShardOp = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);
-        let build_at = |arrived_at_ms, read_at_ms, now_ms, has_lineups| {
+        let build_at = |arrived_at_ms, read_at_ms, now_ms| {
             let times = SendTimes { receipt: Receipt { arrived_at_ms, read_at_ms }, now: reading_at(now_ms) };
-            request_builder(cached, times, timeout, false, has_lineups)(&op)
+            request_builder(cached, times, timeout, false)(&op)
         };
-        let build = |arrived_at_ms| build_at(arrived_at_ms, 50_000, 50_000, true);
+        let build = |arrived_at_ms| build_at(arrived_at_ms, 50_000, 50_000);
 
         assert_eq!(build(50_000).sent_at.0, UnixMillis(1_000_000));
         assert_eq!(build(49_000).sent_at.0, UnixMillis(1_000_000 - 1_002));
         assert!(build(49_000).not_after >= UnixMillis(1_004_000), "backdating does not shorten the deadline");
-        let sent_before_clock_reading = build_at(49_000, 49_000, 49_100, true);
+        let sent_before_clock_reading = build_at(49_000, 49_000, 49_100);
         assert_eq!(
             sent_before_clock_reading.sent_at.0,
             UnixMillis(1_000_000 - 1_002),
@@ -329,10 +329,9 @@ mod tests {
         );
 
         assert_eq!(
-            build_at(10_000, 49_000, 50_000, true).read_at(),
+            build_at(10_000, 49_000, 50_000).read_at(),
             UnixMillis(1_000_000 - 1_002),
             "a slow body gains nothing"
         );
-        assert_eq!(build_at(10_000, 49_000, 50_000, false).extension, RequestExtension::default());
     }
 }

@@ -16,15 +16,12 @@ use crate::client::Intent;
 #[derive(Debug)]
 pub(super) struct Comparison {
     unmatched_orders: BTreeMap<String, PaidOrder>,
-    shop_ids: Vec<Option<String>>,
+    shop_ids: Vec<String>,
     report: ReconciliationReport,
 }
 
 impl Comparison {
-    pub(super) fn new(
-        paid_orders: impl IntoIterator<Item = PaidOrder>,
-        shop_ids: Vec<Option<String>>,
-    ) -> Comparison {
+    pub(super) fn new(paid_orders: impl IntoIterator<Item = PaidOrder>, shop_ids: Vec<String>) -> Comparison {
         let with_intent_id = |paid_order: PaidOrder| (paid_order.intent.to_string(), paid_order);
         let paid_orders: BTreeMap<_, _> = paid_orders.into_iter().map(with_intent_id).collect();
         let order_count = u64::try_from(paid_orders.len()).unwrap_or(u64::MAX);
@@ -180,7 +177,7 @@ mod tests {
         intents: &[Intent],
         progress: &ReservationProgress,
     ) -> ReconciliationReport {
-        let mut comparison = Comparison::new(paid_orders.to_vec(), Vec::new());
+        let mut comparison = Comparison::new(paid_orders.to_vec(), vec!["own".to_owned(); 2]);
         for intent in intents {
             let confirmed_differences = match comparison.match_intent(&eu_account(), intent) {
                 None => Vec::new(),

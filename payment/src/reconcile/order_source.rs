@@ -25,8 +25,8 @@ pub enum ReservationProgress {
 pub trait OrderSource {
     type Error;
 
-    /// Returns the id that each shard's payments carry, if it has one. The list is empty for a release without them.
-    fn shop_ids(&self) -> impl Future<Output = Result<Vec<Option<String>>, Self::Error>> + Send;
+    /// Returns the id that each shard's payments carry.
+    fn shop_ids(&self) -> impl Future<Output = Result<Vec<String>, Self::Error>> + Send;
 
     /// Returns the progress of `reservation`. The id comes from the provider's metadata and may be invalid.
     fn reservation_progress(

@@ -13,17 +13,16 @@ pub(super) enum Owner {
     Other,
 }
 
-/// `shop_ids` has the id of each shard, if it is known. It is empty if the number of shards is unknown too.
-pub(super) fn owner_of(intent: &Intent, shop_ids: &[Option<String>]) -> Owner {
+/// `shop_ids` has the id of each shard.
+pub(super) fn owner_of(intent: &Intent, shop_ids: &[String]) -> Owner {
     let Some(reservation) = intent.metadata("reservation").and_then(parse_own_form) else {
         return Owner::Other;
     };
 
     match (shop_ids.get(usize::from(reservation.shard().0)), intent.metadata("shop")) {
-        (None, _) if !shop_ids.is_empty() => Owner::Other,
-        (Some(Some(own)), Some(shop)) if own == shop => Owner::ThisShop,
-        (Some(Some(_)), Some(_)) => Owner::Other,
-        _ => Owner::Unproven,
+        (Some(own), Some(shop)) if own == shop => Owner::ThisShop,
+        (Some(_), None) => Owner::Unproven,
+        _ => Owner::Other,
     }
 }
 
@@ -44,23 +43,20 @@ mod tests {
 
     #[test]
     fn payment_is_another_s_only_if_its_metadata_shows_that() {
-        let known = [Some("aa".to_owned()), Some("bb".to_owned())];
-        for (metadata, shop_ids, expected) in [
-            (json!({}), &known[..], Owner::Other),
-            (json!({"reservation": "Table 12"}), &known, Owner::Other),
-            (json!({"reservation": "Table 12"}), &[], Owner::Other),
-            (json!({"reservation": "0193a0c0-7001-4001-8000-3f0c5a1d2e4f"}), &known, Owner::Other),
-            (json!({"reservation": ON_SHARD_1.to_uppercase()}), &known, Owner::Other),
-            (json!({"reservation": "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f"}), &known, Owner::Other),
-            (json!({"reservation": ON_SHARD_1, "shop": "cc"}), &known, Owner::Other),
-            (json!({"reservation": ON_SHARD_1, "shop": "bb"}), &known, Owner::ThisShop),
-            (json!({"reservation": ON_SHARD_1}), &known, Owner::Unproven),
-            (json!({"reservation": ON_SHARD_1, "shop": "cc"}), &[None, None], Owner::Unproven),
-            (json!({"reservation": ON_SHARD_1, "shop": "cc"}), &[], Owner::Unproven),
+        let shop_ids = ["aa".to_owned(), "bb".to_owned()];
+        for (metadata, expected) in [
+            (json!({}), Owner::Other),
+            (json!({"reservation": "Table 12"}), Owner::Other),
+            (json!({"reservation": "0193a0c0-7001-4001-8000-3f0c5a1d2e4f"}), Owner::Other),
+            (json!({"reservation": ON_SHARD_1.to_uppercase()}), Owner::Other),
+            (json!({"reservation": "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f"}), Owner::Other),
+            (json!({"reservation": ON_SHARD_1, "shop": "cc"}), Owner::Other),
+            (json!({"reservation": ON_SHARD_1, "shop": "bb"}), Owner::ThisShop),
+            (json!({"reservation": ON_SHARD_1}), Owner::Unproven),
         ] {
             let intent = json!({"id": "pi_1", "status": "succeeded", "metadata": metadata});
             let intent = serde_json::from_value(intent).expect("an intent");
-            assert_eq!(owner_of(&intent, shop_ids), expected, "{metadata} with {shop_ids:?}");
+            assert_eq!(owner_of(&intent, &shop_ids), expected, "{metadata}");
         }
     }
 }

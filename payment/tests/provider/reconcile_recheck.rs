@@ -21,8 +21,8 @@ struct MockOrderSource {
 impl OrderSource for MockOrderSource {
     type Error = &'static str;
 
-    async fn shop_ids(&self) -> Result<Vec<Option<String>>, &'static str> {
-        Ok(Vec::new())
+    async fn shop_ids(&self) -> Result<Vec<String>, &'static str> {
+        Ok(vec!["own".to_owned(); 16])
     }
 
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, &'static str> {

@@ -236,10 +236,12 @@ mod tests {
         ("charges", "each kind has a column for its total"),
         ("dispute", "`dispute_status` is what a packer needs"),
     ];
-    const NOT_IN_POSTGRES: [(&str, &str); 4] = [
+    const NOT_IN_POSTGRES: [(&str, &str); 6] = [
         ("buyer_name", "it follows from `metadata`"),
+        ("cleared_at", "it serves `--since`, whereas the view `packing_list` is always whole"),
         ("dispute", "its fields are the `dispute_` columns"),
         ("number", "it is the end of `id`"),
+        ("possibly_shipped", "it goes with `cleared_at`"),
         (
             "withdrawal_requested_at",
             "a request changes nothing until its refund, and `/v1/withdrawals` lists it",

@@ -187,8 +187,7 @@ mod tests {
         });
 
         let shard = json!({ "id": 0, "leader": 1, "term": 1, "members": Vec::from_iter(members), "replicas": Vec::from_iter(replicas) });
-        let status =
-            json!({ "name": "shop", "answered_by": 1, "nodes": Vec::from_iter(listed), "shards": [shard] });
+        let status = json!({ "name": "shop", "answered_by": 1, "nodes": Vec::from_iter(listed), "shards": [shard], "problems": [] });
         serde_json::from_value(status).expect("a valid status")
     }
 

@@ -14,7 +14,7 @@ use clap::Subcommand;
 use query::OrderFilter;
 pub(super) use query::Paginator;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::activity::format_activity;
 use super::product::fields::parse_minor_units;

@@ -55,7 +55,7 @@ pub fn run(args: &SourceArgs, out: &Path, is_json: bool) -> Result<(), Error> {
         if is_json {
             rows.push(json!({
                 "shard": id, "source": source, "term": term, "log_index": log_index,
-                "unknown_entries": unknown_entry_count, "last_write_at": at.to_string(),
+                "unknown_entries": unknown_entry_count, "last_write_at": at,
             }));
         } else {
             output::print_line(format!(

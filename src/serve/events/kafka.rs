@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, Weak};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use engine::access::AccessListName;
@@ -173,7 +173,7 @@ impl KafkaDestination {
             ("ce_id", id),
             ("ce_source", self.source.clone()),
             ("ce_type", format!("flashsale.{kind}")),
-            ("ce_time", time.to_string()),
+            ("ce_time", time),
             ("content-type", "application/json".to_owned()),
         ];
         Some(Message { topic, key, headers, value: gateway::event_body(shard, event)? })

@@ -14,9 +14,7 @@ use engine::access::AccessView;
 use engine::limits::SALE_TITLES_PER_PAGE;
 use engine::types::quota::units_over_quota;
 use engine::view::AlarmCounts;
-use engine::{
-    Feature, GroupId, ProductFilter, ProductId, ProductName, Query, ShardId, ShardResponse, UnixMillis,
-};
+use engine::{GroupId, ProductFilter, ProductId, ProductName, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::{BoxFuture, join_all};
 use gateway::ReservationAttemptCounters;
 use gateway::backend_api::{

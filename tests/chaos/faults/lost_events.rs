@@ -28,6 +28,10 @@ struct Shop {
 impl Shop {
     /// Starts the cluster with node 1 as its leader, and sells to A.
     async fn start(storage_node_count: u64) -> Shop {
+        Shop::start_with(storage_node_count, |_| {}).await
+    }
+
+    async fn start_with(storage_node_count: u64, configure: impl FnOnce(&mut Cluster)) -> Shop {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let webhook_url = Some(format!("http://{}/", listener.local_addr().expect("an address")));
         let (sender, deliveries) = watch::channel(Vec::new());
@@ -44,6 +48,7 @@ impl Shop {
             ..ClusterSettings::light_load()
         };
         let mut cluster = Cluster::prepare(settings);
+        configure(&mut cluster);
         cluster.start_all().await;
         cluster.leader_among(0, &[1]).await;
         cluster.api.put_product(&Product::new("shoe", 1_000)).await;
@@ -296,7 +301,7 @@ async fn backup_after_a_loss_takes_over_no_events_from_the_one_before() {
         let config = format!("{config}\n[backup]\nurl = 'backups'\ninterval = '100ms'");
         std::fs::write(cluster.config_path(), config).expect("the file is written");
     };
-    let mut shop = Shop::start(1, configure).await;
+    let mut shop = Shop::start_with(1, configure).await;
 
     // Only a file of 1 MiB is taken over without a look at its events.
     let metadata: Value = (0..30).map(|key| (key.to_string(), "x".repeat(500))).collect();

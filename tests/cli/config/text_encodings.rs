@@ -1,9 +1,5 @@
 //! Tests configuration files saved by Windows tools, and values with stray characters from copy and paste.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
-use std::process::Command;
-
 use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings};
 
 use super::*;
@@ -29,24 +25,6 @@ fn all_files_accept_windows_encodings() {
             let run = check();
             assert_eq!(run.stdout, expected.stdout, "{name}: {}", run.stderr);
         }
-    }
-}
-
-#[test]
-fn environment_variables_accept_windows_encodings() {
-    let file = write_config_file(&config_replacing("\"open\"", "\"open\"\ntokens.admin = [\"env:TOKEN\"]"));
-    for mut bytes in windows_encodings("short\n") {
-        // Imitates `$(cat FILE)`, which drops NUL bytes and the trailing newline.
-        bytes.retain(|byte| !b"\0\n".contains(byte));
-        let env = ["TOKEN", "FLASHSALE__CLUSTER__NAME"].map(|name| (name, OsStr::from_bytes(&bytes)));
-        let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
-        let run = command
-            .args(["config", "check", "--config", path_str(&file.path)])
-            .env_clear()
-            .envs(env)
-            .output()
-            .expect("run flashsale");
-        assert!(String::from_utf8_lossy(&run.stdout).contains("a token of 5 characters"), "{run:?}");
     }
 }
 

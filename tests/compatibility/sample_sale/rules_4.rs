@@ -187,6 +187,7 @@ impl SaleRecorder<'_> {
         let token = self.create_token("support").await;
 
         Credentials {
+            is_restored: false,
             gate,
             passes: [admitted.cookie, invited.cookie],
             places: waiting.map(|visitor| visitor.cookie),
@@ -272,6 +273,8 @@ pub(crate) struct Credentials {
     places: [String; 2],
     token: String,
     revoked_token: String,
+    #[serde(skip)]
+    is_restored: bool,
 }
 
 impl Credentials {
@@ -283,8 +286,9 @@ impl Credentials {
         release.read_jsonl(CREDENTIALS_FILE).remove(0)
     }
 
-    /// A restore ends the passes, but their visitors get new ones without waiting again.
-    pub(crate) async fn renew_passes(mut self, api: &Api) -> Credentials {
+    /// A restore ends the token and the passes, but the visitors get new ones without waiting again.
+    pub(crate) async fn after_restore(mut self, api: &Api) -> Credentials {
+        self.is_restored = true;
         for cookie in &mut self.passes {
             let mut visitor = GateVisitor::new(&self.gate, cookie);
             await_status(api, 1, &mut visitor, PLACE, 200).await;
@@ -311,7 +315,7 @@ impl Credentials {
             }
         }
 
-        wait_for_status(cluster, self.token.clone().leak(), 200).await;
+        wait_for_status(cluster, self.token.clone().leak(), if self.is_restored { 401 } else { 200 }).await;
         wait_for_status(cluster, self.revoked_token.clone().leak(), 401).await;
     }
 }

@@ -123,25 +123,34 @@ async fn added_gateway_that_is_down_holds_back_the_rules_until_it_is_removed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_and_restored_clusters_wait_for_a_gateway_only_in_a_later_upgrade() {
     let mut cluster = prepare(1, &[]);
-    install(&mut cluster, &NODE_IDS, OLD - 1);
     cluster.start_and_wait(&NODE_IDS).await;
-    await_rules(&cluster, OLD - 1).await;
+    await_rules(&cluster, NEW).await;
 
-    cluster.run_cli(&[1], "backup --out backup").await.assert_success();
     cluster.wipe(&NODE_IDS);
+    install(&mut cluster, &NODE_IDS, OLD);
+    cluster.start_and_wait(&NODE_IDS).await;
+    cluster.run_cli(&[1], "backup --out backup").await.assert_success();
+    assert_held_back(&mut cluster).await;
+
     let config = std::fs::read_to_string(cluster.config_path()).expect("the configuration is readable");
     let config = config.replace("name = \"test\"", "name = \"second\"");
     std::fs::write(cluster.config_path(), config).expect("the configuration is written");
+    restore(&mut cluster, NEW).await;
+    await_rules(&cluster, NEW).await;
+
+    restore(&mut cluster, OLD).await;
+    assert_held_back(&mut cluster).await;
+    cluster.remove_node(GATEWAY).await;
+    await_rules(&cluster, NEW).await;
+}
+
+async fn restore(cluster: &mut Cluster, rules: u16) {
+    cluster.wipe(&NODE_IDS);
     for node in NODE_IDS {
         let args = format!("restore --from backup --config cluster.toml --node {node}");
         cluster.run_cli(&[1], &args).await.assert_success();
     }
 
-    install(&mut cluster, &NODE_IDS, OLD);
+    install(cluster, &NODE_IDS, rules);
     cluster.start_and_wait(&NODE_IDS).await;
-    await_rules(&cluster, OLD).await;
-
-    assert_held_back(&mut cluster).await;
-    cluster.remove_node(GATEWAY).await;
-    await_rules(&cluster, NEW).await;
 }

@@ -6,7 +6,6 @@ use cluster::{ADMIN_TOKEN, ApiRequest, SERVICE_TOKEN, wait_until};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::backup_events_and_archive::read_event_feed;
 use super::scheduled_backups::{start_single_node, wait_for_backup};
 use crate::e2e::archive::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
@@ -24,7 +23,9 @@ async fn cancel(sale: &BackdatedSale, hold: &str, buyer: &str) {
 }
 
 async fn feed_has(sale: &BackdatedSale, buyer: &str) -> bool {
-    format!("{:?}", read_event_feed(sale).await).contains(buyer)
+    let page = sale.get("/v1/events?limit=100&types=reservation,order").await;
+    assert_eq!(page["has_more"], false);
+    page.to_string().contains(&format!("{buyer}@example.com"))
 }
 
 #[tokio::test]

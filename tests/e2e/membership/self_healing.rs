@@ -193,11 +193,14 @@ async fn wiped_node_claims_nothing_and_answers_waiting_buyers_once_it_is_rejecte
 
     let activity =
         ApiRequest::get(format!("/v1/orders/{}/activity", hold.str_field("id"))).with_admin_token();
-    let response = cluster.api.client.send(2, &activity).await.expect("an answer");
-    assert_eq!(response.status, 503, "an empty list would deny what the other nodes have recorded");
+    let client = cluster.api.client.with_timeout(Duration::from_secs(20));
+    let read = tokio::spawn(async move { client.send(2, &activity).await });
+    wait_until("the read waits too", HEAL_TIMEOUT, async || in_flight().await > Some(idle + 1)).await;
 
     cluster.resume(1);
     cluster.resume(3);
+    let response = read.await.expect("no panic").expect("an answer");
+    assert_eq!(response.status, 503, "an empty list would deny what the other nodes have recorded");
     let response = attempt.await.expect("no panic").expect("an answer before the request's deadline");
     assert_eq!((response.status, response.str_field("code")), (503, "unavailable"));
     await_cures(&cluster, 2, 1).await;

@@ -96,8 +96,7 @@ async fn packing_list_holds_orders_back_until_staff_clear_them() {
 }
 
 async fn alarm_kinds(shop: &TestShop) -> Vec<String> {
-    let mut kinds =
-        Vec::from_iter(shop.alarms().await.iter().filter_map(|it| it["alarm"].as_str().map(String::from)));
+    let mut kinds = Vec::from_iter(shop.alarms().await.iter().filter_map(|it| it.as_str().map(String::from)));
     kinds.sort();
     kinds
 }

@@ -82,7 +82,7 @@ async fn run_scenarios(shop: &TestShop) {
         Box::pin(remainder_is_refunded_after_dashboard_refund(shop)),
         Box::pin(failed_refund_is_reversed(shop)),
     );
-    assert_eq!(shop.alarms().await, ["capture_failed"]);
+    assert_eq!(shop.alarms().await, ["capture_failed", "refund_returned"]);
 }
 
 /// Orders two units, and waits until the provider is delaying the `nth` capture.

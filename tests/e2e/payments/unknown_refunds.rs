@@ -71,7 +71,7 @@ async fn operator_abandons_a_refund_and_the_order_shows_it_if_it_is_made_after_a
         shop.cluster.run_cli(&NODE_IDS, &abandon).await.assert_success();
     }
     shop.wait_for(&path, json!({"status": "failed", "failure_reason": "abandoned"})).await;
-    assert!(shop.alarms().await.is_empty());
+    assert_eq!(shop.alarms().await, ["refund_returned"], "the buyer is still owed the money");
     assert_eq!(shop.get(&format!("{}/activity", order.path)).await["data"][0]["action"], "abandon_refund");
 
     let second = refund_a_quarter(&shop, &order).await;

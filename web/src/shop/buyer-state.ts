@@ -305,9 +305,7 @@ export class BuyerState {
             unread.map((id) => optional(client.reservations.retrieve(id, POLL))),
         );
         const shown = [this.reservation, ...ended, ...current, ...(orders?.data ?? [])];
-        await this.readArchived(
-            shown.flatMap((it) => (it ? it.lines.map((line) => line.product_id) : [])),
-        );
+        await this.readArchived(shown.flatMap((it) => (it ? it.lines.map((line) => line.product_id) : [])));
         if (version !== this.version) return;
 
         Object.assign(this, { place, entry, isLoaded: true, orders: orders?.data ?? this.orders });

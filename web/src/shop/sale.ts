@@ -223,8 +223,11 @@ class Sale {
                 .map(({ id, revision }) => `${id} ${revision}`)
                 .sort()
                 .join();
-        const isCurrent = revisions(known) === revisions(stock) && known.sale.revision === stock.sale_revision;
-        const page = isCurrent ? known : ((await this.refetch.run(() => client.shop.retrieve(group))) ?? known);
+        const isCurrent =
+            revisions(known) === revisions(stock) && known.sale.revision === stock.sale_revision;
+        const page = isCurrent
+            ? known
+            : ((await this.refetch.run(() => client.shop.retrieve(group))) ?? known);
         const { queue = null, draw = null } = stock;
         const { products: unlocked = [], stock: unlockedStock = [] } = code.check ?? {};
         if (page !== this.page || code.check !== this.shownCheck) {

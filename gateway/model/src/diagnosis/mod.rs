@@ -6,7 +6,6 @@ mod nodes;
 mod shards;
 mod upkeep;
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 

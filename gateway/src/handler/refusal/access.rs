@@ -118,7 +118,7 @@ pub(super) fn invalid_field_problem(field: AccessField) -> Problem {
         AccessField::OfferSeconds => ProductBody::invalid_field("offer_seconds").into(),
         AccessField::Gate => Problem::invalid_request(format!(
             "the shard of this name has {} gates; delete one, or choose another name",
-            engine::gate::GATES_PER_SHARD
+            engine::types::gate::GATES_PER_SHARD
         )),
         AccessField::Buyers => Problem::invalid_field(
             "buyer_ids",

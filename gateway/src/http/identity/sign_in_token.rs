@@ -3,7 +3,7 @@
 //! A token is `fs1.CLAIMS.MAC`. Checking it costs one HMAC and needs no state per buyer. The claims are encoded as
 //! in a JWT, so that a page reads both kinds of token alike.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 

@@ -108,7 +108,8 @@ async fn cookie_from_a_form_is_linked_once_its_pass_has_ended() {
 
 #[tokio::test(start_paused = true)]
 async fn idle_buyer_waits_at_the_front_only_within_their_maximum_age() {
-    let node = &gate(json!({ "idle_seconds": 10, "max_age_seconds": 30 })).await;
+    let node =
+        &gate(json!({ "idle_seconds": 10, "max_age_seconds": 30, "silence_grace_seconds": null })).await;
     let mut ann = Browser::arrive(node, 204).await;
     put(node, json!({ "idle_seconds": 10, "max_age_seconds": 30, "paused": true })).await.assert_status(200);
     pass_secs(node, 20, &mut []).await;
@@ -123,7 +124,9 @@ async fn buyer_of_the_last_unit_returns_to_a_sold_out_site() {
     let node = &service_auth_gateway().with_phone_product().await;
     let quota = json!({ "capacity": 1, "products": ["phone"] });
     node.put("/v1/groups/phone/quotas/q").bearer_token(ADMIN_TOKEN).json(&quota).await.assert_status(200);
-    put(node, json!({ "group": "phone", "idle_seconds": 10 })).await.assert_status(200);
+    put(node, json!({ "group": "phone", "idle_seconds": 10, "silence_grace_seconds": null }))
+        .await
+        .assert_status(200);
     sync(node).await;
     let mut ann = Browser::arrive(node, 204).await;
 

@@ -154,7 +154,7 @@ async fn stale_cookie_is_never_worse_than_none() {
 
 #[tokio::test(start_paused = true)]
 async fn idle_buyer_who_shops_through_scripts_takes_their_pass_back() {
-    let node = &gate(json!({ "idle_seconds": 10 })).await;
+    let node = &gate(json!({ "idle_seconds": 10, "silence_grace_seconds": null })).await;
     let cookie = Browser::arrive(node, 204).await.cookie;
 
     // One long step would look like an outage, after which the gate waits for the nodes' reports.

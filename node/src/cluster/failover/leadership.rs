@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::fatal_exit;
-use raft::peer::{Error, PeerPool, PeerRefusal};
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};

@@ -18,7 +18,7 @@ use tracing::warn;
 use super::messages::{Admission, Application, DataLoss};
 use super::retired_files::{self, EXPENDABLE_FILE, RETIRED_DIR};
 use crate::backup::log_compaction::COMPACTED_FILE;
-use crate::backup::repeats::REPEATS_FILE;
+use crate::base::REPEATS_FILE;
 use crate::base::config::Config;
 use crate::base::error::Error;
 use crate::cluster::view::store::mark_all_shards_existing;

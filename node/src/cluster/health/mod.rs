@@ -14,7 +14,6 @@ use bincode::{Decode, Encode};
 use engine::extension;
 use futures_util::future::join_all;
 use raft::log::LogHandle;
-use raft::peer::{Error, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -22,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 pub use self::disk::{DiskHealth, DiskProblem};
 pub(crate) use self::links::LinkHealth;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
-use crate::cluster::failover::leadership;
 use crate::cluster::memory_shortage::MemoryRoom;
 use crate::cluster::view::ClusterView;
 

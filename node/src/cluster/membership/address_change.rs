@@ -5,12 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Feature, ShardId};
 use raft::members::Members;
 use raft::types::NodeId;
 use tracing::info;
 
-use crate::base::config::Role;
 use crate::base::placement;
 use crate::cluster::membership::change_requests::{ChangeError, ChangeProgress};
 use crate::cluster::membership::coordinator::{MembershipCoordinator, StoredLayout};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use engine::{Feature, ShardId};
+use engine::ShardId;
 use futures_util::future::{BoxFuture, join_all};
 use raft::members::Members;
 use raft::replacement_history::ReplacementHistory;

@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use futures_util::future::join_all;
 use raft::blocking;
 use raft::members::Members;
-use raft::peer::{Error, PeerRefusal};
+use raft::peer::Error;
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use engine::{Feature, ShardId};
+use engine::ShardId;
 use raft::members::Members;
 use raft::types::NodeId;
 

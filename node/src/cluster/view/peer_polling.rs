@@ -11,7 +11,7 @@ use engine::ShardId;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
-use raft::peer::{Error, PeerRefusal};
+use raft::peer::PeerRefusal;
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use engine::archive::{ArchiveFileId, ArchiveOrders, ArchivedOrder};
 use engine::view::OrderStatus;
-use engine::{Command, CommandResult, Feature, UnixMillis};
+use engine::{Command, CommandResult, UnixMillis};
 use futures_util::future::{OptionFuture, join_all, join3};
 use raft::blocking;
 use tokio::sync::Mutex;

@@ -7,8 +7,7 @@
 mod poller;
 
 use engine::command::{PaymentChanged, ProviderEvent};
-use engine::marks::PaymentMarks;
-use engine::{AccountName, Command, CommandResult, Feature, IntentId, ReservationId};
+use engine::{AccountName, Command, CommandResult, IntentId, ReservationId};
 use payment::Provider;
 use payment::client::{CallOutcome, ProviderCall, ProviderObject};
 use payment::webhook::{ProviderEventKind, VerifiedEvent};

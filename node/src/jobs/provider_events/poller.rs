@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::{AccountName, Command, DurationMillis, Feature, ProviderEventId, ShardId, UnixMillis};
+use engine::{AccountName, Command, DurationMillis, ProviderEventId, ShardId, UnixMillis};
 use futures_util::future::join_all;
 use payment::Provider;
 use payment::client::{

@@ -19,7 +19,6 @@ use engine::{Query, Refusal, ShardId, ShardResponse, codec};
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use raft::peer::{CallKind, PeerPool, PeerRefusal};
-use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::debug;

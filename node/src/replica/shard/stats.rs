@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::view::{AlarmCounts, AlarmCountsExtension};
-use engine::{DurationMillis, Feature, OmittedIfDefault};
+use engine::{DurationMillis, OmittedIfDefault};
 use raft::types::LogId;
 use telemetry::metrics::{BucketLayout, Histogram};
 use tokio::sync::watch;

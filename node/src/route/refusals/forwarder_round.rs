@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use engine::Feature;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 

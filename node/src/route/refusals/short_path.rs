@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use engine::{Feature, KeyedAttempt, ProductId};
+use engine::{KeyedAttempt, ProductId};
 use smallvec::SmallVec;
 use tokio::sync::oneshot::error::RecvError;
 use tokio::sync::{mpsc, oneshot};

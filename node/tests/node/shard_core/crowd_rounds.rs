@@ -6,8 +6,7 @@ use engine::cart::ReserveExtras;
 use engine::command::{AdjustStock, PutProduct, SaveProduct};
 use engine::sale::{SaleSettings, SetSale};
 use engine::{
-    AdjustmentId, Command, DurationMillis, Feature, LineRefusal, OmittedIfDefault, ProductDetails, Refusal,
-    UnixMillis,
+    AdjustmentId, Command, DurationMillis, LineRefusal, OmittedIfDefault, ProductDetails, Refusal, UnixMillis,
 };
 use node::replica::shard::refusals::candidates::Refusals;
 use node::replica::shard::refusals::round::{DraftPosition, RefusalRound, draft_refusals};

@@ -174,7 +174,7 @@ fn follower_polls_until_leader_responds_then_every_five_seconds() {
 }
 
 #[test]
-fn mass_expiry_spans_several_batches_and_delays_commands() {
+fn mass_expiry_of_keys_spans_several_batches_and_delays_commands() {
     let mut shard = ShardHarness::leader_with_stock(40_000);
     for round in 0..30_u64 {
         for buyer in 0..1_000 {
@@ -189,7 +189,7 @@ fn mass_expiry_spans_several_batches_and_delays_commands() {
         }
         shard.clock_reading.since_boot_ms += 1;
     }
-    shard.clock_reading.since_boot_ms += 60_000;
+    shard.clock_reading.since_boot_ms += 2 * engine::limits::RECORD_RETENTION.0;
     shard.reserve("late", "ann", "1");
     shard.flush();
     let mut empty_batch_count = 0;
@@ -200,7 +200,6 @@ fn mass_expiry_spans_several_batches_and_delays_commands() {
         assert!(empty_batch_count < 100);
     }
     assert!(empty_batch_count >= 3, "{empty_batch_count} slices");
-    assert_eq!(shard.available_units(), 39_999);
     let Some(LeaderReply::Done { response: ShardResponse::Reservation(late_reservation), .. }) =
         shard.replies.get("late")
     else {

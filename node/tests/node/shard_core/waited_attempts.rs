@@ -1,9 +1,7 @@
 //! Attempts that arrived before the leader's term.
 
 use engine::command::{Cancel, PutProduct};
-use engine::{
-    Command, DurationMillis, Feature, PaymentMode, Query, Refusal, ReservationId, SaleTerms, ShardResponse,
-};
+use engine::{Command, DurationMillis, PaymentMode, Query, Refusal, ReservationId, SaleTerms, ShardResponse};
 use node::replica::shard::message::ShardMessage;
 use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 

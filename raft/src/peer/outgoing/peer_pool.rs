@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::raft::VoteResponse;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -20,7 +19,7 @@ use crate::blocking::lock;
 use crate::fatal_exit::abort_on_panic;
 use crate::peer::stream::FrameBody;
 use crate::peer::{CallKind, Error, FrameKind, Options, PeerRegistry, TrafficCounters, wire};
-use crate::types::{LeaderId, LogId, NodeId, RaftTypes, Vote};
+use crate::types::{LogId, NodeId, Vote};
 
 /// Shared pool with one connection per peer, opened on first use and maintained from then on.
 #[derive(Debug, Clone)]

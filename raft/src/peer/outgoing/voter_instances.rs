@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::connection::{OutgoingRequest, PeerConnection, encode_call_body};
 use crate::blocking::lock;
-use crate::peer::{CallKind, Error, FrameKind, InstanceIds, Options, PeerRefusal};
+use crate::peer::{CallKind, Error, FrameKind, InstanceIds, Options};
 use crate::types::{Entry, NodeId};
 
 /// The instance ids that the follower has answered on one connection. Most shards have the same voters, so

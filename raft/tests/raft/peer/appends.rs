@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::peer::support::follower_fixture::{
-    AppendInputStream, FOLLOWER, FollowerFixture, LEADER, TERM, append_request, entry, leader_vote, log_id,
-    open_ended_stream, rpc_option, send_appends_and_collect, single_append_stream,
+    AppendInputStream, FOLLOWER, FollowerFixture, LEADER, append_request, entry, log_id, open_ended_stream,
+    rpc_option, send_appends_and_collect, single_append_stream,
 };
 use crate::peer::support::request_handler::HOSTED_SHARD;
 use crate::peer::support::state_machine::MemorySnapshot;

@@ -187,7 +187,8 @@ async fn invalid_response_closes_client_connection() {
         stream.write_all(&hello).await.unwrap();
         let (_, _, body) = read_frame(&mut stream).await;
         server.shutdown().await;
-        encode_frame(FrameKind::Welcome as u8, 0, 0, 0, &body)
+        let release_mark = 8;
+        encode_frame(FrameKind::Welcome as u8, release_mark, 0, 0, &body)
     };
     let responses = [
         encode_frame(32, 0, 1, 0, b"a call"),

@@ -46,12 +46,8 @@ impl ApiSource<'_> {
 impl Source for ApiSource<'_> {
     fn take_cut(&self) -> Result<Vec<(u16, String)>, Error> {
         let reply = Handle::current().block_on(self.api.call(ApiRequest::post_empty("/v1/cluster/cuts")));
-        match reply.and_then(|reply| reply.json::<ConsistentCut>()) {
-            Ok(cut) => Ok(cut.shards.into_iter().map(|shard| (shard.id, shard.capture)).collect()),
-            // A server release without this route does not support lanes, so it needs no cut.
-            Err(ApiError::Refused { status: 404, .. }) => Ok(Vec::new()),
-            Err(error) => Err(to_backup_error(error)),
-        }
+        let cut = reply.and_then(|reply| reply.json::<ConsistentCut>()).map_err(to_backup_error)?;
+        Ok(cut.shards.into_iter().map(|shard| (shard.id, shard.capture)).collect())
     }
 
     fn save_snapshot(

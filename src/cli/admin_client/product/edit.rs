@@ -90,6 +90,10 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     let flags = ProductBody { stock: args.stock, lanes: args.lanes, ..args.fields.to_request_body()? };
     let mut body = build_body(&flags, &args.fields.schedule, args.file.as_deref())?;
     let input = body.clone();
+    // Without the read-only fields, the output of `product show --json` can be copied to another id.
+    if let Some(fields) = body.as_object_mut() {
+        fields.retain(|name, _| !catalog::product::READ_ONLY_FIELDS.contains(&name.as_str()));
+    }
 
     if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();

@@ -39,9 +39,8 @@ pub(super) async fn is_paused(api: &ApiClient) -> Result<bool, Error> {
 impl OrderSource for ClusterOrders {
     type Error = Error;
 
-    async fn shop_ids(&self) -> Result<Vec<Option<String>>, Error> {
-        let ids = get_optional::<ShopIdsJson>(&self.api, "/v1/shop-ids".to_owned()).await?;
-        Ok(ids.map(|ids| ids.data).unwrap_or_default())
+    async fn shop_ids(&self) -> Result<Vec<String>, Error> {
+        Ok(self.api.call(ApiRequest::get("/v1/shop-ids")).await?.json::<ShopIdsJson>()?.data)
     }
 
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, Error> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engine::limits::SIGN_IN_LIFETIME;
 use engine::sign_in::{SIGN_IN_SHARD, SignInCommand, SignInMail, SignInOutcome};
-use engine::{Command, Feature, Query, ShardResponse, SignInId};
+use engine::{Command, Query, ShardResponse, SignInId};
 use gateway::SignInTokens;
 use node::Node;
 use node::replica::shard::request::ShardOp;

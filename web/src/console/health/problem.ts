@@ -55,9 +55,7 @@ export const findSilentFaults = (status: ClusterStatus): ClusterProblem[] =>
 /** Returns the problems that the banner leaves to the cluster page. */
 export function findMinorProblems(status: ClusterStatus): ClusterProblem[] {
     const inBanner = [...OUTAGES, ...NODE_FAULTS, ...OTHER_BANNERS];
-    return status.problems.filter(
-        (finding) => !inBanner.includes(finding.code) && !isSilentFault(finding),
-    );
+    return status.problems.filter((finding) => !inBanner.includes(finding.code) && !isSilentFault(finding));
 }
 
 /** Turns a cause or a remedy into a sentence. */

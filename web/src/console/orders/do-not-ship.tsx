@@ -14,7 +14,8 @@ type Reason = NonNullable<Order["do_not_ship"]>[number];
 const EXPLANATIONS: Record<Reason, string> = {
     test_mode: "It was paid in test mode, so no money was collected.",
     refund_pending: "All of its money is being refunded.",
-    refund_failed: "A refund has failed, so the buyer has not been repaid. Refund again, or clear this reason.",
+    refund_failed:
+        "A refund has failed, so the buyer has not been repaid. Refund again, or clear this reason.",
     dispute: "The buyer has disputed the payment.",
     fraud_warning: "The card's issuer reports that the payment may be fraudulent.",
     in_review: "The payment is in review. Approve or refund it in the provider's dashboard.",
@@ -60,7 +61,9 @@ export function DoNotShipBadges({ order }: { order: Order }): JSX.Element {
 export function DoNotShipNotice({ order }: { order: Order }): JSX.Element | null {
     const reasons = reasonsOf(order);
     if (order.possibly_shipped)
-        return <Notice tone="warning">This order was held back for a time. It may have shipped before.</Notice>;
+        return (
+            <Notice tone="warning">This order was held back for a time. It may have shipped before.</Notice>
+        );
     if (reasons.length === 0) return null;
     return (
         <Notice tone="danger">
@@ -77,7 +80,9 @@ export function DoNotShipNotice({ order }: { order: Order }): JSX.Element | null
 type ClearProps = { order: Order; onChange: () => void };
 
 export function ClearButtons({ order, onChange }: ClearProps): JSX.Element {
-    const reasons = reasonsOf(order).filter((reason) => reason === "refund_failed" || reason === "fraud_warning");
+    const reasons = reasonsOf(order).filter(
+        (reason) => reason === "refund_failed" || reason === "fraud_warning",
+    );
 
     async function clear(reason: ClearanceRequest["reason"]): Promise<void> {
         await sendOnce({ name: `clear:${order.id}:${reason}`, shown: [] }, "Cleared", (options) =>
@@ -99,7 +104,10 @@ export function ClearButtons({ order, onChange }: ClearProps): JSX.Element {
                             onClose={close}
                         >
                             <p>{CLEARANCES[reason].effect}</p>
-                            <p>Any units that are due go back on the packing list, unless the order has another reason.</p>
+                            <p>
+                                Any units that are due go back on the packing list, unless the order has
+                                another reason.
+                            </p>
                         </FormDialog>
                     )}
                 </DialogButton>

@@ -30,7 +30,6 @@ import { SaleTitle } from "../sales/titles";
 
 const LIST_MAX = 2_000_000;
 
-
 export const QUEUE_PARSERS = {
     max_active: (text: string) => parseCount(text, 1, LIST_MAX),
     admit_per_minute: optional(parseCount),

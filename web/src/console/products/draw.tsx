@@ -113,9 +113,7 @@ export function DrawPanel({
 
 /** Returns how long the products' offers last, as a range if they differ. */
 function offerTime(products: Product[]): string {
-    const times = products
-        .filter(({ status }) => status !== "archived")
-        .map(drawOfferSeconds);
+    const times = products.filter(({ status }) => status !== "archived").map(drawOfferSeconds);
     if (times.length === 0) return "";
 
     const range = new Set([Math.min(...times), Math.max(...times)]);

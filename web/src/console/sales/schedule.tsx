@@ -99,13 +99,17 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
         const times: Schedule = Object.fromEntries(names.map((name) => [name, parsed[name]]));
         if (draw) times.draw_closes_at = parsed.draw_closes_at;
 
-        const { warnings = [], warning_codes = [] } = await client.groups.schedule(settings.group, times, { idempotencyKey });
+        const { warnings = [], warning_codes = [] } = await client.groups.schedule(settings.group, times, {
+            idempotencyKey,
+        });
         if (movesQueue) await moveQueue(settings.group, parsed.opens_at);
         toast("Schedule saved");
         onChange();
 
         // The server's warning about the queue is from before its move.
-        const current = warnings.filter((_, index) => !movesQueue || warning_codes[index] !== "queue_not_moved");
+        const current = warnings.filter(
+            (_, index) => !movesQueue || warning_codes[index] !== "queue_not_moved",
+        );
         if (current.length === 0) return null;
         return (
             <>

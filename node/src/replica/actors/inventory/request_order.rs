@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use actix::{AsyncContext, Context};
-use engine::Feature;
 
 use super::InventoryActor;
 use crate::replica::shard::clock::ClockReading;

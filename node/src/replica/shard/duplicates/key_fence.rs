@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use engine::{Command, DurationMillis, Feature, Shard, UnixMillis};
+use engine::{Command, DurationMillis, Shard, UnixMillis};
 
 use crate::base::prehashed_map::PrehashedMap;
 use crate::replica::shard::clock::ClockReading;

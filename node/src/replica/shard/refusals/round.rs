@@ -7,7 +7,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 #[cfg(feature = "injected-bugs")]
 use engine::injected_bugs::{Bug, is_active};
-use engine::{AttemptCheck, Feature, ProductId, Refusal, Shard, extension, unkeyed_hash};
+use engine::{AttemptCheck, ProductId, Refusal, Shard, extension, unkeyed_hash};
 
 use super::RefusalContext;
 use super::candidates::{Refusable, Refusals, decide_each};

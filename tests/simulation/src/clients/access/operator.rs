@@ -48,7 +48,9 @@ impl AccessOperator {
     /// Returns whether all products were created.
     async fn create_products(&self) -> bool {
         for product in &self.sale.products {
-            let offer_duration = self.client.rng.percent_chance(70).then(|| self.random_duration());
+            // A draw's default of twelve hours would outlast the run.
+            let has_own_duration = self.client.rng.percent_chance(70) || self.sale.kind == SaleKind::Draw;
+            let offer_duration = has_own_duration.then(|| self.random_duration());
             let details = ProductDetails {
                 buyer_can_edit: true,
                 has_waitlist: true,
