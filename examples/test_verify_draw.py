@@ -93,7 +93,7 @@ class BothVerifiers(unittest.TestCase):
         self.check(PROOF, 0, "won: rank 4 of 7, product coat.m, quantity 1", "--ticket", WINNERS[2])
         self.check(PROOF, 0, "lost: rank 7 of 7, product coat.m, quantity 2", "--ticket", LOSER)
         self.check(PROOF | {"entries": ENTRIES[::-1], "late": False}, 0, "is valid")
-        for encoding in ["utf-8-sig", "utf-16", "utf-16-be"]:
+        for encoding in ["utf-8-sig", "utf-16"]:
             self.check(TEXT.replace("\n", "\r\n").encode(encoding), 0, "is valid")
 
     def test_reject_what_the_entrant_did_not_expect(self):

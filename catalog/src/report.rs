@@ -94,7 +94,7 @@ pub struct RowError {
 #[derive(Debug, Default, Serialize)]
 pub struct ImportReport {
     pub layout: ColumnLayout,
-    /// The detected text encoding; `None` for XLSX.
+    /// The text encoding; `None` for XLSX.
     pub encoding: Option<&'static str>,
     pub columns: Vec<Column>,
     /// Columns that have values but are not imported.

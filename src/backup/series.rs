@@ -174,18 +174,21 @@ impl<'a> Series<'a> {
     }
 
     /// Returns the outline of each shard in its newest intact snapshot after the backup `id`, which has `manifest`.
-    /// Damage is often why an earlier backup is restored, so it is skipped. The snapshots pass through `dir`.
+    /// Damage is often why an earlier backup is restored, so it is skipped and the backup is named. The snapshots pass through `dir`.
     pub fn later_outlines(
         &self,
         id: &BackupId,
         manifest: &Manifest,
         dir: &Path,
-    ) -> Result<Vec<Shard>, Error> {
+    ) -> Result<(Vec<Shard>, Vec<BackupId>), Error> {
         let parts = self.parts()?;
         let path = dir.join("later.snapshot");
         let mut outlines = BTreeMap::new();
+        let mut damaged = Vec::new();
 
         for later_id in self.ids()?.iter().rev().take_while(|later| *later > id) {
+            // The backup stays listed unless every shard has an outline after it.
+            damaged.push(later_id.clone());
             let Ok(later) = self.manifest(later_id)? else { continue };
             for (shard, (own, later)) in (0..).map(ShardId).zip(manifest.shards.iter().zip(&later.shards)) {
                 let snapshot = later.snapshot_entry();
@@ -206,10 +209,11 @@ impl<'a> Series<'a> {
                 std::fs::remove_file(&path).map_err(Error::io("remove", &path))?;
             }
             if outlines.len() == manifest.shards.len() {
+                damaged.pop();
                 break;
             }
         }
-        Ok(outlines.into_values().flatten().collect())
+        Ok((outlines.into_values().flatten().collect(), damaged))
     }
 
     /// Copies a stored file to `target`, which errors call `path`. Returns whether its checksum matches.

@@ -332,6 +332,8 @@ test("an edit turns on no limit, and offers a cookie domain for several hosts", 
     site,
     cluster,
 }) => {
+    const env = { FLASHSALE_URL: cluster.adminUrl, FLASHSALE_TOKEN: cluster.token("admin") };
+    spawnSync(BINARY, ["gate", "set", site.name, "--max-missed-turns", "off"], { env });
     await signIn(page, cluster, `#/gates/${site.name}`);
     const dialog = await open(page, "Edit");
     await expect(dialog.getByLabel("Cookie domain")).toHaveCount(0);

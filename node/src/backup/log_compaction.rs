@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::{Shard, ShardId};
+use engine::{DurationMillis, Shard, ShardId, UnixMillis};
 use futures_util::future::{BoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
@@ -15,18 +15,20 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::warn;
 
 use crate::backup::Backups;
+use crate::base::COMPACTED_FILE;
 use crate::base::call_error::CallError;
 use crate::cluster::reservation_attempt_counts::AttemptCountsReader;
 use crate::reads::remote::RemoteRead;
 use crate::replica::Replica;
+use crate::replica::shard::clock::ClockReading;
 
-/// Has the [`LastErasures`] of the last compaction, so that a restart forgets none that is due.
-pub(crate) const COMPACTED_FILE: &str = "compacted";
 const MAGIC: [u8; 8] = *b"FLASHCMP";
 /// A compaction waits for such an interval without a burst and, at first, without another erasure.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// The attempts and events in one interval that count as a burst.
 const BURST_COUNT_MIN: u64 = 500;
+/// A compaction does not start if a sale opens within this time.
+const OPENING_MARGIN: DurationMillis = DurationMillis::from_secs(120);
 /// The least time between two compactions, and the longest that a series of erasures postpones one.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(600);
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(300);
@@ -109,10 +111,22 @@ impl Backups {
             // A replica that moves would have to start again from a new snapshot.
             let is_changing = self.cluster_view.layout().is_some_and(|layout| layout.active_change.is_some());
             let is_calm = count.abs_diff(earlier_count) < BURST_COUNT_MIN && !is_changing;
-            if is_calm && (erasures == earlier_erasures || Instant::now() >= overdue_at) {
+            let is_due = erasures == earlier_erasures || Instant::now() >= overdue_at;
+            if is_calm && is_due && !self.is_sale_about_to_open().await {
                 return erasures;
             }
         }
+    }
+
+    async fn is_sale_about_to_open(&self) -> bool {
+        let soon = UnixMillis(ClockReading::now().wall_ms).after(OPENING_MARGIN);
+        for replica in self.replicas.open_replicas() {
+            let has_opening = move |shard: &Shard| !shard.work_due_by(soon).opening.is_empty();
+            if self.replicas.inspect_shard(replica.shard, has_opening).await == Some(true) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Counts the whole cluster's attempts, because a refused one leaves no event, and may come through another node.

@@ -17,3 +17,5 @@ pub(crate) mod windowed_min;
 
 /// The file in which a restore leaves the erasures and revocations to repeat.
 pub(crate) const REPEATS_FILE: &str = "repeats";
+/// The file with the erasures that the last compaction covered, so that a restart forgets none that is due.
+pub(crate) const COMPACTED_FILE: &str = "compacted";

@@ -85,6 +85,8 @@ pub enum Command {
         connection: ConnectionArgs,
     },
     /// Ends a reason not to ship an order, which puts it back on the packing list unless it has another.
+    ///
+    /// Units that a failed refund has restocked stay on sale, and do not ship.
     Clear {
         /// The order's id or number.
         id: String,
@@ -212,9 +214,16 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Clear { id, reason, connection } => {
             let id = resolve_number(id, &connection).await?;
             let request =
-                ApiRequest::post(order_path(&id, "/clear"), ClearanceBody { reason: Word::new(reason) })
-                    .header("Idempotency-Key", uuid::Uuid::now_v7().to_string());
-            connection.call_and_print(request, format_details).await
+                ApiRequest::post(order_path(&id, "/clear"), ClearanceBody { reason: Word::new(reason) });
+            let render = |order: OrderJson| {
+                if order.do_not_ship.is_empty() && order.lines.iter().all(|line| line.quantity_to_ship == 0) {
+                    output::print_note(
+                        "warning: the order has nothing to ship; if its units are back on sale, repay the buyer",
+                    );
+                }
+                format_details(order)
+            };
+            connection.call_and_print(request, render).await
         }
         Command::Refund { id, lines, amount, restock, restocked_lines, connection } => {
             let id = resolve_number(id, &connection).await?;
@@ -244,7 +253,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                     &id,
                     line["product_id"].as_str().unwrap_or_default(),
                     units,
-                    "a return",
+                    "a return or a failed refund",
                 );
             }
             // The refund is made, so an error here must not cause a second one.

@@ -227,6 +227,12 @@ pub(super) fn find_repeats(location: &Location, backup: &VerifiedBackup) -> Resu
     let Some(id) = &backup.id else { return Ok(Repeats::default()) };
     let (store, only_series) = open_store(location)?;
     let (series, id) = choose(&*store, only_series.as_deref(), Some(id))?;
-    let later = series.later_outlines(&id, &backup.manifest, &backup.files.dir)?;
+    let (later, damaged) = series.later_outlines(&id, &backup.manifest, &backup.files.dir)?;
+    if let Some(BackupId { text: newest, .. }) = damaged.first() {
+        output::print_note(format_args!(
+            "warning: the later backup {newest} is damaged, so the restore may not repeat the erasures and revocations \
+             that only it knows of; repeat those yourself"
+        ));
+    }
     Ok(Repeats::find(&backup.files, &later)?)
 }

@@ -637,7 +637,7 @@ export interface components {
             closes_at?: string | null;
             /**
              * Format: int64
-             * @description Must be an integer from 1 to 604800 (at least 60 if the beacon is drand quicknet), or null for the default of 300.
+             * @description Must be an integer from 1 to 604800 (at least 60 if the beacon is drand quicknet).
              */
             draw_delay_seconds?: number | null;
             /** @description Must be true to discard waiting buyers if the change requires it, or false. */
@@ -661,7 +661,7 @@ export interface components {
             mode: "open" | "queue" | "draw";
             /**
              * Format: int64
-             * @description Must be an integer from 1 to 1209600, or null to use each product's `offer_seconds`.
+             * @description Must be an integer from 1 to 1209600, or null to use each product's `offer_seconds`, or else 12 hours.
              */
             offer_seconds?: number | null;
             /** @description Must be true to treat addresses that differ only by a `+tag` or Gmail's dots as one, or false. */
@@ -860,7 +860,7 @@ export interface components {
             disputed: number;
             /**
              * Format: int64
-             * @description Orders that were restocked by a refund that the bank later returned.
+             * @description Orders with a failed refund that staff have neither repeated nor cleared.
              */
             refund_returned: number;
             /**
@@ -1169,13 +1169,13 @@ export interface components {
         };
         /** @description A beacon round's signature. The answer of a drand relay is a valid body. */
         BeaconRequest: {
-            /** @description Must be a string, which is ignored, or null. */
+            /** @description Must be a string, which is ignored. */
             previous_signature?: string | null;
-            /** @description Must be a string, which is ignored, or null. */
+            /** @description Must be a string, which is ignored. */
             randomness?: string | null;
             /**
              * Format: int64
-             * @description Must be the draw's round, or null.
+             * @description Must be the draw's round.
              */
             round?: number | null;
             /** @description Must be the beacon's signature of the draw's round, as 96 hexadecimal digits. */
@@ -1271,11 +1271,11 @@ export interface components {
             account?: string | null;
             /** @description Must be the ID of a confirmation token from Stripe.js, or null with `payment_method`. */
             confirmation_token?: string | null;
-            /** @description Must be the payment provider's ID of the customer that owns a saved card, or null. */
+            /** @description Must be the payment provider's ID of the customer that owns a saved card. */
             customer?: string | null;
             /**
              * Format: int64
-             * @description Must be the total that the buyer agreed to, as an integer in the smallest currency unit, or null.
+             * @description Must be the total that the buyer agreed to, as an integer in the smallest currency unit.
              */
             expected_amount?: number | null;
             /**
@@ -1408,6 +1408,19 @@ export interface components {
              * @description Orders that are authorized and awaiting capture.
              */
             pending: number;
+        };
+        /**
+         * @description Parameters for clearing a reason not to ship an order.
+         * @example {
+         *       "reason": "fraud_warning"
+         *     }
+         */
+        ClearanceRequest: {
+            /**
+             * @description Must be one of "refund_failed", "fraud_warning"; the other reasons end only at the payment provider.
+             * @enum {string}
+             */
+            reason: "refund_failed" | "fraud_warning";
         };
         /** @description The address whose limits apply to a request. */
         ClientAddress: {
@@ -1576,7 +1589,7 @@ export interface components {
             paused_shards: number[];
             /** @description Whether it has a `[payment]` section. */
             payment_provider: boolean;
-            /** @description What is wrong, the most severe first. A node of 0.6.0 or earlier omits the list. */
+            /** @description What is wrong, the most severe first. */
             problems: components["schemas"]["ClusterProblem"][];
             /**
              * Format: int64
@@ -1722,7 +1735,7 @@ export interface components {
              */
             valid_from?: string | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `valid_from`, or null.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `valid_from`.
              * @example 2026-11-29T18:00:00Z
              */
             valid_until?: string | null;
@@ -1921,7 +1934,7 @@ export interface components {
             message: string | null;
             /**
              * Format: int64
-             * @description How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies.
+             * @description How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies, or else 12 hours.
              */
             offer_seconds: number | null;
             /** @description Whether an address is refused if it differs from an entrant's only by a `+tag` or Gmail's dots. */
@@ -2056,7 +2069,7 @@ export interface components {
             buyer_id: string;
             /** @description Always `true`. */
             erased: boolean;
-            /** @description The IDs of the nodes whose `retired` directory may still have the buyer's data. Omitted if there are none. */
+            /** @description The IDs of the nodes whose `retired` directory may keep the buyer's data until you delete it. Omitted if there are none. */
             nodes_with_retired_files?: number[];
         };
         /** @description Parameters for erasing a buyer. */
@@ -2307,7 +2320,7 @@ export interface components {
             admit_per_minute?: number | null;
             /** @description Must be a list of up to 200 addresses or networks, or null (kept if omitted). */
             block_networks?: string[] | null;
-            /** @description Must be a list of up to 50 paths that need no pass, or null. */
+            /** @description Must be a list of up to 50 paths that need no pass. */
             bypass?: string[] | null;
             /** @description Must be a list of up to 200 addresses or networks, or null (kept if omitted). */
             bypass_networks?: string[] | null;
@@ -2324,7 +2337,7 @@ export interface components {
             cookie_domain?: string | null;
             /** @description Must be true or false (kept if omitted or null). */
             count_absent?: boolean | null;
-            /** @description Must be a list of up to 50 paths that end a pass, or null. */
+            /** @description Must be a list of up to 50 paths that end a pass. */
             exit?: string[] | null;
             /** @description Must be true to let newcomers pass during an outage, or false. */
             fail_open?: boolean | null;
@@ -2402,7 +2415,7 @@ export interface components {
             requests_per_minute?: number | null;
             /**
              * Format: int64
-             * @description Must be the revision that the gate must have, which is 0 for a new one, or null.
+             * @description Must be the revision that the gate must have, which is 0 for a new one.
              */
             revision?: number | null;
             /**
@@ -2676,6 +2689,10 @@ export interface components {
              * @description The number of products skipped because they are archived, or frozen after a failed stock check.
              */
             skipped: number;
+            /** @description The code of each of the `warnings`, in their order. */
+            warning_codes?: (
+                "queue_not_moved" | "draw_closes_earlier" | "draw_stays_open" | "admissions_not_extended"
+            )[];
             /** @description How the group's queue or draw does not fit a new opening time. Omitted if it does. */
             warnings?: string[];
         };
@@ -2743,7 +2760,7 @@ export interface components {
                 description?: string | null;
                 /**
                  * Format: int64
-                 * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external"), or null for the default of 600.
+                 * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external").
                  */
                 hold_seconds?: number | null;
                 /** @example sample */
@@ -2776,13 +2793,13 @@ export interface components {
                  * @example 2026-11-27T18:00:00Z
                  */
                 opens_at?: string | null;
-                /** @description Must be true to pause the sale or false to resume it, or null. */
+                /** @description Must be true to pause the sale or false to resume it. */
                 paused?: boolean | null;
                 /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
                 payment?: ("provider" | "external" | "none") | null;
                 /**
                  * Format: int64
-                 * @description Must be an integer from 0 to 4294967295 by which the sale page sorts, or null.
+                 * @description Must be an integer from 0 to 4294967295 by which the sale page sorts.
                  */
                 position?: number | null;
                 price: components["schemas"]["PriceDescription"];
@@ -2844,15 +2861,15 @@ export interface components {
             no_delivery?: boolean | null;
             /** @description Must be an object with `country` and `instructions`, or null. */
             pickup?: components["schemas"]["PickupDescription"] | null;
-            /** @description Must be an object of amounts by country, like {"DE": 490, "EU": 990, "*": 1990}, or null. */
+            /** @description Must be an object of amounts by country, like {"DE": 490, "EU": 990, "*": 1990}. */
             shipping?: {
                 [key: string]: number | null;
             } | null;
-            /** @description Must be a two-letter ISO 3166-1 country code, like DE, whose rate every buyer pays with `no_delivery`, or null. */
+            /** @description Must be a two-letter ISO 3166-1 country code, like DE, whose rate every buyer pays with `no_delivery`. */
             tax_country?: string | null;
             /** @description Must be true if prices and shipping include the tax, or false if it is added; null keeps the setting, so it is refused with the first tax rate. */
             tax_included?: boolean | null;
-            /** @description Must be an object of percentages by country, like {"DE": 19, "AT": 20}, or null. */
+            /** @description Must be an object of percentages by country, like {"DE": 19, "AT": 20}. */
             tax_rates?: {
                 [key: string]: number | string | null;
             } | null;
@@ -2968,7 +2985,7 @@ export interface components {
         ImportPreview: {
             /** @description The first 500 columns. */
             columns: components["schemas"]["ImportColumn"][];
-            /** @description The detected text encoding. Null for a workbook. */
+            /** @description The text encoding. Null for a workbook. */
             encoding?: string | null;
             /** @description The columns that have values but are not imported. */
             ignored_columns: string[];
@@ -3246,7 +3263,7 @@ export interface components {
             directory_displaced: boolean;
             /** @description Whether the cluster keeps replicas off the node, because it was unreachable for too long. */
             evacuated: boolean;
-            /** @description Whether the node has files from before a rejoin, which no erasure changes. False if it did not report that. */
+            /** @description Whether the node has files from before a rejoin that it will not delete by itself. False if it did not report that. */
             has_retired_files: boolean;
             /** @description The address of the node's HTTP API. */
             http: string;
@@ -3394,6 +3411,8 @@ export interface components {
             captured_amount?: number | null;
             /** @description Amounts added to the price of the units, copied from the reservation. */
             charges?: components["schemas"]["Charge"][] | null;
+            /** Format: date-time */
+            cleared_at?: string;
             /** @description The set of the access code that the order used. Buyers do not see it. */
             code_set?: string;
             /** Format: date-time */
@@ -3403,7 +3422,13 @@ export interface components {
             dispute?: components["schemas"]["Dispute"] | null;
             /** @description Present while the order's money may not stay with the shop. Do not ship the order, also for a reason that you do not know. Buyers do not see `in_review` and `fraud_warning`. */
             do_not_ship?: (
-                "test_mode" | "refund_pending" | "dispute" | "fraud_warning" | "in_review" | "capture_pending"
+                | "test_mode"
+                | "refund_pending"
+                | "refund_failed"
+                | "dispute"
+                | "fraud_warning"
+                | "in_review"
+                | "capture_pending"
             )[];
             /** Format: uuid */
             id: string;
@@ -3421,6 +3446,8 @@ export interface components {
             number: string;
             /** @description The ID of the payment at the payment provider, or your reference for an external payment. */
             payment_id?: string | null;
+            /** @description Present with `cleared_at` if the order had been free to ship before, so it may have left already. */
+            possibly_shipped?: boolean;
             /** @description The product of the first line. `quantity`, `sku` and `returned_quantity` describe that line too. */
             product_id: string;
             /** Format: int64 */
@@ -3497,7 +3524,8 @@ export interface components {
             quantity: number;
             /**
              * Format: int64
-             * @description The units that are neither returned nor refunded, or 0 if the order or its sale is void.
+             * @description The units that are neither returned nor refunded, or 0 if the order or its sale is void or the order has
+             *     `do_not_ship`.
              */
             quantity_to_ship: number;
             /**
@@ -4092,7 +4120,7 @@ export interface components {
             description?: string | null;
             /**
              * Format: int64
-             * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external"), or null for the default of 600.
+             * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external").
              */
             hold_seconds?: number | null;
             /** @description Must be an http or https URL of at most 2048 characters, or null. */
@@ -4128,13 +4156,13 @@ export interface components {
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
-            /** @description Must be true to pause the sale or false to resume it, or null. */
+            /** @description Must be true to pause the sale or false to resume it. */
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
             /**
              * Format: int64
-             * @description Must be an integer from 0 to 4294967295 by which the sale page sorts, or null.
+             * @description Must be an integer from 0 to 4294967295 by which the sale page sorts.
              */
             position?: number | null;
             price: components["schemas"]["PriceDescription"];
@@ -4240,7 +4268,7 @@ export interface components {
             description?: string | null;
             /**
              * Format: int64
-             * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external"), or null for the default of 600.
+             * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external").
              */
             hold_seconds?: number | null;
             /** @description Must be an http or https URL of at most 2048 characters, or null. */
@@ -4271,13 +4299,13 @@ export interface components {
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
-            /** @description Must be true to pause the sale or false to resume it, or null. */
+            /** @description Must be true to pause the sale or false to resume it. */
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
             /**
              * Format: int64
-             * @description Must be an integer from 0 to 4294967295 by which the sale page sorts, or null.
+             * @description Must be an integer from 0 to 4294967295 by which the sale page sorts.
              */
             position?: number | null;
             /** @description The gross price of one unit. */
@@ -4320,11 +4348,11 @@ export interface components {
             account?: string | null;
             /** @description Must be the ID of a confirmation token from Stripe.js, or null with `payment_method`. */
             confirmation_token?: string | null;
-            /** @description Must be the payment provider's ID of the customer that owns a saved card, or null. */
+            /** @description Must be the payment provider's ID of the customer that owns a saved card. */
             customer?: string | null;
             /**
              * Format: int64
-             * @description Must be the total that the buyer agreed to, as an integer in the smallest currency unit, or null.
+             * @description Must be the total that the buyer agreed to, as an integer in the smallest currency unit.
              */
             expected_amount?: number | null;
             /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
@@ -4677,8 +4705,8 @@ export interface components {
             amount: number;
             /** @example usd */
             currency: string;
-            /** @description The refunded lines, in the order's sequence. Absent until the cluster accepts `restock_quantity`. */
-            lines?: components["schemas"]["RefundPreviewLine"][];
+            /** @description The refunded lines, in the order's sequence. */
+            lines: components["schemas"]["RefundPreviewLine"][];
             /**
              * Format: int64
              * @description What is left to refund before this refund.
@@ -5460,8 +5488,6 @@ export interface components {
         };
         /** @description A browser's session. */
         Session: {
-            /** @description The release whose defaults new objects get, from `cluster.api_version`. */
-            api_version: string;
             /** @description The name of the cluster. */
             cluster: string;
             /** Format: date-time */
@@ -5577,8 +5603,8 @@ export interface components {
         };
         /** @description The ids that tell the shop's payments from those of others on the same provider account. */
         ShopIds: {
-            /** @description The id of each shard, in the order of their numbers. It is null until the shard has rules version 7. */
-            data: (string | null)[];
+            /** @description The id of each shard, in the order of their numbers. */
+            data: string[];
         };
         /** @description The shop's branding and links. */
         ShopProfile: {
@@ -5626,7 +5652,7 @@ export interface components {
             /** @description Must be one email address, like ann@example.org, with only ASCII before the @. */
             email: string;
             /**
-             * @description Must be the group whose sale page the mail links to, or null.
+             * @description Must be the group whose sale page the mail links to.
              * @example sample
              */
             group?: string | null;
@@ -5805,12 +5831,12 @@ export interface components {
             delta?: number | null;
             /**
              * Format: int64
-             * @description Must be a non-negative integer (the sold units that `on_hand` leaves out, or else the required `sold`), or null.
+             * @description Must be a non-negative integer (the sold units that `on_hand` leaves out, or else the required `sold`).
              */
             expected_sold?: number | null;
             /**
              * Format: int64
-             * @description Must be an integer from 0 to 1000000000 (available + held), or null.
+             * @description Must be an integer from 0 to 1000000000 (available + held).
              */
             on_hand?: number | null;
             /** @description The default is true if a shortfall is allowed. */
@@ -5819,7 +5845,7 @@ export interface components {
             reason: string;
             /**
              * Format: int64
-             * @description Must be an integer from 0 to 1000000000 (available + held + sold), or null.
+             * @description Must be an integer from 0 to 1000000000 (available + held + sold).
              */
             total?: number | null;
         };
@@ -6398,7 +6424,7 @@ export interface operations {
                 product_id?: string;
                 /** @description Only export this buyer's orders. */
                 buyer_id?: string;
-                /** @description Only export orders created at or after this time. */
+                /** @description Only export orders created, or for a packing list also cleared, at or after this time. */
                 since?: string;
                 /** @description The columns to write, separated by commas. */
                 columns?: string;
@@ -6456,7 +6482,7 @@ export interface operations {
                 stock_is?: "total" | "on_hand";
                 /** @description Needed only for ambiguous numbers such as 1.299. */
                 decimal_separator?: "point" | "comma";
-                /** @description The text encoding, such as `windows-1250`, if the detected one is wrong. */
+                /** @description The encoding, such as `windows-1252`, unless it is UTF-8 or has a byte order mark. */
                 encoding?: string;
                 /** @description The worksheet to read, if several have products. */
                 sheet?: string;

@@ -1,6 +1,6 @@
 // The lines that the buyer has collected for a cart. They hold nothing.
 
-import type { CartLine, Reservation } from "@flashsale/client";
+import type { CartLine } from "@flashsale/client";
 import { type Item, sale } from "./sale";
 import { load, store, watch } from "./storage";
 import { notify } from "./updates";
@@ -70,5 +70,3 @@ export const basket = {
         return sale.allowsCarts && others.length < LINES_MAX && matches;
     },
 };
-
-type Purchase = Pick<Reservation, "amount" | "quantity" | "product_id" | "charges">;

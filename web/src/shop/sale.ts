@@ -12,7 +12,7 @@ import {
 } from "@flashsale/client";
 import { AccessCode } from "./access-code";
 import { observe, until } from "./clock";
-import { hasCode, optional } from "./errors";
+import { hasCode } from "./errors";
 import { setMessages } from "./messages";
 import { setProfile } from "./theme";
 import { Backoff, jitter, onResume, Poller, SLOW_POLL_MS } from "./updates";

@@ -247,7 +247,7 @@ impl ApplyContext<'_> {
         let mut ids =
             (0..).map(|offset| RefundId::new(self.shard.id, created_at.0, hash.wrapping_add(offset)));
         let id = ids.find(|&id| self.shard.refunds.find(id).is_none()).unwrap_or_default();
-        self.shard.change_provider_payment(order_slot, |payment| payment.start_refund(amount));
+        self.add_pending_amount(order_slot, amount, &[]);
         let provider_refund = Some(Box::new(ProviderRefund::new(RefundOrigin::AtProvider)));
         self.shard.add_refund(Refund {
             id,

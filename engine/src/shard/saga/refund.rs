@@ -10,7 +10,7 @@ use crate::state::orders::refund::{ProviderRefund, RefundOrigin};
 use crate::types::marks::PAID_IN_TEST_MODE_CODE;
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};
-use crate::types::{Feature, ProviderErrorCode, ProviderRefundId};
+use crate::types::{Feature, ProductId, ProviderErrorCode, ProviderRefundId};
 
 /// The provider's error code for a refund of a payment that is already fully refunded.
 const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
@@ -224,6 +224,38 @@ impl ApplyContext<'_> {
                 payment.marks.shipping_mut().failed_refund_amount = Some(total)
             });
         }
+    }
+
+    /// Deducts a new refund from the refundable amount. It makes up for a failed refund only if it repeats that one or
+    /// leaves too little to do so, because a refund of something else leaves the buyer without the first amount.
+    pub(in crate::shard) fn add_pending_amount(
+        &mut self,
+        order_slot: StorageSlot,
+        amount: u64,
+        lines: &[(ProductId, u32)],
+    ) {
+        let shard = &mut *self.shard;
+        let order = shard.orders.at(order_slot);
+        let failed_amount =
+            order.provider_payment.as_ref().and_then(|payment| payment.marks.shipping().failed_refund_amount);
+        let still_owed = failed_amount.map(|failed_amount| {
+            let mut earlier =
+                shard.refunds.iter_for_order(order_slot, None).map(|slot| shard.refunds.at(slot));
+            let is_repeat = earlier.any(|it| {
+                it.status() == RefundStatus::Failed
+                    && it.lines == lines
+                    && (!lines.is_empty() || it.amount == amount)
+            });
+            let owed = if is_repeat { failed_amount.saturating_sub(amount) } else { failed_amount };
+            owed.min(order.refundable_amount().saturating_sub(amount))
+        });
+
+        shard.change_provider_payment(order_slot, |payment| {
+            payment.pending_refund_amount = payment.pending_refund_amount.saturating_add(amount);
+            if still_owed.is_some() {
+                payment.marks.shipping_mut().failed_refund_amount = still_owed;
+            }
+        });
     }
 
     pub(in crate::shard) fn change_provider_refund(

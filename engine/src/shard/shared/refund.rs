@@ -147,7 +147,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
 fn start_provider_refund(ctx: &mut ApplyContext<'_>, refund: Record) -> StorageSlot {
     let Record { order, amount, .. } = refund;
     let has_lines = !refund.lines.is_empty();
-    ctx.shard.change_provider_payment(order, |payment| payment.start_refund(amount));
+    ctx.add_pending_amount(order, amount, &refund.lines);
     let slot = ctx.shard.add_refund(refund);
     ctx.update_refunded_lines(slot);
     ctx.emit_refund_event(slot);

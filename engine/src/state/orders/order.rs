@@ -54,13 +54,6 @@ impl ProviderPayment {
         self.changes_at_provider.0.get_or_insert_default()
     }
 
-    pub(crate) fn start_refund(&mut self, amount: u64) {
-        self.pending_refund_amount = self.pending_refund_amount.saturating_add(amount);
-        if let Some(failed) = self.marks.shipping().failed_refund_amount {
-            self.marks.shipping_mut().failed_refund_amount = Some(failed.saturating_sub(amount));
-        }
-    }
-
     pub(crate) fn set_capture(&mut self, capture: CaptureStatus, uncaptured_amount: u64) {
         self.capture_status = capture;
         if uncaptured_amount > 0 {

@@ -33,6 +33,7 @@ struct Model {
     is_warning_cleared: bool,
     /// The number and amount of each refund that has not failed.
     refunds: Vec<(u64, u64)>,
+    failed_amounts: Vec<u64>,
     unpaid_amount: u64,
     awaits_sync: bool,
     clearance: Option<Clearance>,
@@ -153,7 +154,10 @@ impl Model {
             }
             Step::RefundPart(amount) | Step::RefundRest(amount) if amount <= refundable => {
                 self.refunds.push((number, amount));
-                self.unpaid_amount = self.unpaid_amount.saturating_sub(amount);
+                if self.failed_amounts.contains(&amount) {
+                    self.unpaid_amount = self.unpaid_amount.saturating_sub(amount);
+                }
+                self.unpaid_amount = self.unpaid_amount.min(refundable - amount);
                 refund(number, amount, matches!(step, Step::RefundRest(_)))
             }
             Step::Succeed(choice) if self.is_captured && !self.refunds.is_empty() => {
@@ -162,6 +166,7 @@ impl Model {
             }
             Step::Fail(choice) if self.is_captured && !self.refunds.is_empty() => {
                 let (number, amount) = self.refunds.remove(choice % self.refunds.len());
+                self.failed_amounts.push(amount);
                 self.unpaid_amount += amount;
                 self.awaits_sync = true;
                 report(1, ProviderResult::RefundFailed(refund_id(number), parse_valid("declined")))

@@ -17,10 +17,9 @@ use tracing::warn;
 
 use super::messages::{Admission, Application, DataLoss};
 use super::retired_files::{self, EXPENDABLE_FILE, RETIRED_DIR};
-use crate::backup::log_compaction::COMPACTED_FILE;
-use crate::base::REPEATS_FILE;
 use crate::base::config::Config;
 use crate::base::error::Error;
+use crate::base::{COMPACTED_FILE, REPEATS_FILE};
 use crate::cluster::view::store::mark_all_shards_existing;
 
 const MAGIC: [u8; 8] = *b"FLASHADM";

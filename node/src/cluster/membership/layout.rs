@@ -52,7 +52,6 @@ pub struct LayoutNode {
 }
 
 /// A change to the cluster. If `replica_count` is `None`, the replica count stays the same.
-///
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterChange {
     /// Adds the nodes at these peer addresses, and moves their share of the replicas to them.
