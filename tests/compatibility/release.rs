@@ -49,6 +49,11 @@ impl Release {
             fs::write(cluster.config_path(), config).expect("writable");
             fs::write(cluster.file_path("beacon.json"), beacon().to_info_json()).expect("writable");
         }
+        if self.rules < 7 {
+            let config = fs::read_to_string(cluster.config_path()).expect("readable");
+            let known_settings = config.split_inclusive('\n').filter(|line| !line.starts_with("declines ="));
+            fs::write(cluster.config_path(), String::from_iter(known_settings)).expect("writable");
+        }
         if self.rules >= 4 {
             accept_every_captcha(&mut cluster);
         }
