@@ -101,7 +101,7 @@ const SHARED_ALIASES: HeaderAliases = &[
     ),
     ("visibility", "visible isvisible productvisible visibility squareonlineitemvisibility"),
     ("status", "status"),
-    ("paused", "paused archived hidden disabled inactive"),
+    ("paused", "paused archived hidden disabled inactive draft"),
     ("currency", "currency currencycode"),
     ("payment", "payment"),
     ("opens_at", "opensat"),

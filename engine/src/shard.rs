@@ -62,7 +62,7 @@ use crate::state::products::cancellations::Cancellations;
 use crate::state::products::product::Products;
 use crate::state::products::quotas::Quotas;
 use crate::state::products::reports::Reports;
-use crate::state::products::sale_settings::Sales;
+use crate::state::products::sales::Sales;
 use crate::state::products::sales_stats::StatsByProduct;
 use crate::state::reservation::Reservations;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};

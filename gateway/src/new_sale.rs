@@ -8,8 +8,8 @@ use api_model::request::{AccessModeBody, Body, NewSaleBody, ProductBody};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access::{AccessField, AccessMode, AccessModeKind};
-use engine::sale::{CreateSale, NewProduct, SaleSettings};
-use engine::{Command, GroupId, InvalidField, ProductDetails, ProductId, Refusal};
+use engine::sale::{CreateSale, NewProduct, SaleSchedule, SaleSettings};
+use engine::{Command, Feature, GroupId, InheritedTerms, InvalidField, ProductDetails, ProductId, Refusal};
 
 use crate::access::mode_body::to_mode;
 use crate::groups::changes::reject_preconditions;
@@ -67,6 +67,9 @@ fn to_command(context: &HandlerContext, mut body: NewSaleBody) -> Result<CreateS
     // Checking the whole body first gives a wrong value its full path in the error.
     let valid = body.clone().check()?;
     NewSaleBody::check_field("closes_at", valid.closes_at.is_none() || valid.closes_at > valid.opens_at)?;
+    let has_own_schedule =
+        context.has(Feature::SaleSchedules, context.shard_of(&ProductId::from(&valid.group)));
+    let inherits_limit = Vec::from_iter(valid.products.iter().map(|it| it.max_per_buyer.flatten().is_none()));
     apply_defaults(&mut body);
 
     let sale_context = SaleContext::new(context, valid.products[0].price.currency);
@@ -91,36 +94,48 @@ fn to_command(context: &HandlerContext, mut body: NewSaleBody) -> Result<CreateS
     let mut products = Vec::new();
     for (index, product) in body.products.into_iter().enumerate() {
         let part = format!("products[{index}]");
+        let inherited = InheritedTerms { max_per_buyer: inherits_limit[index], ..InheritedTerms::default() };
         let product =
-            to_product(context, &valid.group, &settings, product).map_err(|it| in_part(&part, it))?;
+            to_product(context, &valid.group, &settings, product, has_own_schedule.then_some(inherited))
+                .map_err(|it| in_part(&part, it))?;
         if !ids.insert(product.id.clone()) {
             return Err(Problem::invalid_field(&format!("{part}.id"), "different from the ids before it"));
         }
-        products.push(product);
+        let is_paused = product.is_paused || (!has_own_schedule && valid.paused == Some(true));
+        products.push(NewProduct { is_paused, ..product });
     }
-    Ok(CreateSale { group: valid.group, products, settings, mode })
+
+    let schedule = SaleSchedule {
+        opens_at: valid.opens_at.unwrap_or_default(),
+        closes_at: valid.closes_at,
+        is_paused: valid.paused == Some(true),
+    };
+    let schedule = if has_own_schedule { schedule } else { SaleSchedule::default() };
+    Ok(CreateSale { group: valid.group, products, settings, schedule, mode })
 }
 
-/// Copies the sale's times and limit to the parts that do not have their own.
+/// Gives the parts without their own times and limit those of the sale. Rules 7 need that, and rules 8 store no copy.
 fn apply_defaults(body: &mut NewSaleBody) {
     let limit = body.settings.as_ref().and_then(|settings| settings.max_per_buyer.flatten());
     for product in &mut body.products {
-        product.max_per_buyer = product.max_per_buyer.or(limit);
+        product.max_per_buyer = Some(product.max_per_buyer.flatten().or(limit));
         product.opens_at.get_or_insert_with(|| body.opens_at.clone());
         product.closes_at.get_or_insert_with(|| body.closes_at.clone());
     }
 
     let has_opening = |access: &&mut AccessModeBody| access.mode != AccessModeKind::Open;
     if let Some(access) = body.access.as_mut().filter(has_opening) {
-        access.opens_at = access.opens_at.take().or_else(|| body.opens_at.clone());
+        access.opens_at = access.opens_at.take().flatten().or_else(|| body.opens_at.clone()).map(Some);
     }
 }
 
+/// `inherited` is `None` under rules 7.
 fn to_product(
     context: &HandlerContext,
     group: &GroupId,
     settings: &SaleSettings,
     body: ProductBody,
+    inherited: Option<InheritedTerms>,
 ) -> Result<NewProduct, Problem> {
     let id = body.id.as_deref().and_then(|id| ProductId::new(id).ok()).filter(|id| id.group() == &**group);
     let id = id.ok_or_else(|| {
@@ -143,8 +158,17 @@ fn to_product(
         settings.allows_carts,
     )?;
 
+    if inherited.is_none() {
+        product.fit_to_rules_7();
+    }
     let details = product.merge_details(ProductDetails::default());
-    Ok(NewProduct { id, terms: product.terms, details, is_paused: product.paused == Some(true) })
+    Ok(NewProduct {
+        id,
+        terms: product.terms,
+        details,
+        inherited: inherited.unwrap_or_default(),
+        is_paused: product.paused == Some(true),
+    })
 }
 
 fn explain_refusal(refusal: Refusal) -> Problem {

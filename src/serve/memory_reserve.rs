@@ -180,9 +180,11 @@ fn expects_burst(status: ProductStatus, time_from_opening: Duration, had_recent_
     match status {
         ProductStatus::Open => is_near_opening || had_recent_burst,
         ProductStatus::Scheduled | ProductStatus::Paused => is_near_opening,
-        ProductStatus::SoldOut | ProductStatus::Frozen | ProductStatus::Closed | ProductStatus::Archived => {
-            false
-        }
+        ProductStatus::SoldOut
+        | ProductStatus::Draft
+        | ProductStatus::Frozen
+        | ProductStatus::Closed
+        | ProductStatus::Archived => false,
     }
 }
 

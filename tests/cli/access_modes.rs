@@ -56,7 +56,7 @@ async fn queue_commands_change_settings_and_remove_or_admit_buyers() {
         "access queue shoe --max-active 5 --admit-per-minute 60 --admission-seconds 2m --message Soon";
     let scheduled_command = format!("{command_line} --opens-at '27.11.2090 10:00' --timezone Europe/Berlin");
     fixture.run_expecting(&scheduled_command, 0, "2090-11-27T09:00:00");
-    fixture.run_expecting(command_line, 2, "pass --opens-at 2090-11-27T09:00:00Z to keep");
+    fixture.run_expecting(command_line, 0, "2090-11-27T09:00:00");
     assert_eq!(run_and_read_queue_settings("queue pause shoe"), json!([5, 60, 120, true, "Soon"]));
     assert_eq!(
         run_and_read_queue_settings("queue set shoe --max-active 7"),
@@ -184,7 +184,7 @@ async fn commands_warn_about_effects_that_the_operator_may_not_expect() {
         ("product schedule cap --opens-at '2090-01-01 10:00' --timezone EST", ""),
         ("product schedule cap --closes-at 2090-07-31 --timezone UTC", "that whole last day is lost"),
         ("product schedule cap --closes-at '2090-07-31 00:00' --timezone UTC", ""),
-        ("access queue cap --max-active 5", "again with --opens-at 2090-01-01T15:00:00Z"),
+        ("access queue cap --max-active 5", ""),
         ("access queue cap --max-active 5 --opens-at 2090-01-01T15:00:00Z", ""),
         ("access queue shoe --max-active 5", ""),
         ("queue admit cap 1042.0 7", "1042.0 does not admit the buyer 1042"),

@@ -118,6 +118,7 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("product show shoe", "provider"),
         ("group set hat --title Hats --shipping DE=490 --tax de=7,7 --tax-included", "7.7% included: DE"),
         ("group show hat", "4.90 USD: DE"),
+        ("group price hat --price 2500 --currency USD", ""),
         ("product import tickets.csv --group gig --currency usd --json", r#""created":2"#),
         ("group set gig --carts", "must read their `lines`"),
         ("quota set gig room --capacity 3 --products gig.ADULT,gig.VIP", "gig.VIP"),

@@ -111,7 +111,8 @@ impl SaleRecorder<'_> {
                 self.post(format!("{product}/{step}"), None, None).await;
             }
         }
-        let free_product = self.put_product(group, "free", json!({"payment": "none", "stock": 1})).await;
+        let free_product =
+            self.put_product(group, "free", json!({"payment": "none", "stock": 1, "opens_at": null})).await;
         self.post(format!("{free_product}/purchases"), Some(&"b".repeat(64)), Some(json!({"quantity": 1})))
             .await;
         let short_hold_product = self.put_product(group, "brief", json!({"hold_seconds": 1})).await;

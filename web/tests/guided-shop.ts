@@ -94,12 +94,6 @@ export class GuidedShop {
         return this.run(GUIDE.split("\n").find((line) => line.startsWith(prefix))!);
     }
 
-    /** Runs the guide's first block of commands after `text`. */
-    async followAfter(text: string) {
-        const block = /```sh\n([^`]+)/.exec(GUIDE.split(text)[1]!)![1]!;
-        for (const command of block.trim().split("\n")) await this.run(command);
-    }
-
     /** Runs steps 4 and 5, except for the images and the queue. */
     async importSheet() {
         writeFileSync(this.path("hoodie.csv"), /```csv\n([^`]+)/.exec(GUIDE)![1]!);

@@ -139,10 +139,7 @@ test("a raffle moves with its sale, and once it has entries, only its closing do
     await expect(reserve(cluster, "lot.s", "ben")).rejects.toThrow(/ended|closed/);
 });
 
-test("a changed closing leaves a presale's opening alone, and a changed opening warns", async ({
-    page,
-    cluster,
-}) => {
+test("a changed closing leaves a presale's opening alone", async ({ page, cluster }) => {
     const openings = { "pre.s": "2030-03-10T09:00:00.000Z", "pre.vip": "2030-03-01T09:00:00.000Z" };
     await openSale(page, cluster, "pre", { opens_at: openings["pre.s"] });
     await cluster.product("pre.vip", { opens_at: openings["pre.vip"], requires_code: true });
@@ -182,6 +179,56 @@ test("opening a sale now opens its queue, which keeps its settings", async ({ pa
     expect(queue).toMatchObject({ ...settings, state: "admitting" });
 });
 
+test("opening a paused sale resumes it, but not its draft", async ({ page, cluster }) => {
+    await openSale(page, cluster, "soon", { opens_at: "2030-03-10T09:00:00Z" });
+    await cluster.product("soon.next", { name: "Next tee", draft: true });
+    await cluster.call("POST", "/v1/groups/soon/pause");
+    await page.reload();
+
+    const dialog = await open(page, "Schedule");
+    await fill(page, { "Opens (Europe/Berlin)": "" });
+    await expect(dialog).toContainText("This also resumes the sale");
+    await submit(page, "Open the sale now");
+    await expectState(page, "On sale", "Pause sale");
+    await reserve(cluster, "soon.s", "ann");
+    await expect(reserve(cluster, "soon.next", "ben")).rejects.toThrow("not_found");
+    await expect(rowsOf(page, "Products").filter({ hasText: "Next tee" })).toContainText("Draft");
+
+    await page.getByRole("link", { name: "Next tee" }).click();
+    await open(page, "Publish");
+    await submit(page, "Publish");
+    await reserve(cluster, "soon.next", "ben");
+});
+
+test("an ended sale reopens with a later closing, and its early price stays closed", async ({
+    page,
+    cluster,
+}) => {
+    await openSale(page, cluster, "gig", { opens_at: "2020-01-01T09:00:00Z" });
+    await cluster.product("gig.early", { stock: 50, closes_at: "2020-02-01T09:00:00Z" });
+    await cluster.call("POST", "/v1/groups/gig/schedule", { closes_at: "2020-03-01T09:00:00Z" });
+    await page.reload();
+    await expectState(page, "Ended", "Report");
+
+    const dialog = await open(page, "Schedule");
+    await dialog.getByRole("button", { name: "Save schedule" }).click();
+    await expect(dialog).toContainText("The sale has ended");
+    await submit(page, "Open the sale now", { "Closes (Europe/Berlin)": "2030-03-01T10:00" });
+
+    await expectState(page, "On sale", "Pause sale");
+    await expect(figure(page, "Available").first()).toHaveText("10");
+    await expect(reserve(cluster, "gig.early", "ann")).rejects.toThrow(/ended|closed/);
+});
+
+test("a paused raffle says so", async ({ page, cluster }) => {
+    await openSale(page, cluster, "halt", { access: RAFFLE.access });
+    await expectState(page, "Entries open", "Schedule");
+    await open(page, "Pause sale");
+    await submit(page, "Pause sale");
+    await expectState(page, "Paused", "Resume sale");
+    await expect(overview(page)).toContainText("The raffle goes on");
+});
+
 test("a sale ends before its opening, and a drawn one offers its rest", async ({ page, cluster }) => {
     await openSale(page, cluster, "early", RAFFLE);
     await open(page, "End sale");
@@ -198,7 +245,7 @@ test("a sale ends before its opening, and a drawn one offers its rest", async ({
 test("warnings about the setup come with their remedies", async ({ page, cluster }) => {
     const opens_at = "2030-07-01T16:00:00Z";
     await cluster.product("old.s", { name: "Cap, S", opens_at, max_per_buyer: 2, max_per_buyer_in_group: 2 });
-    await cluster.product("old.m", { name: "Cap, M", opens_at, paused: true });
+    await cluster.product("old.m", { name: "Cap, M", opens_at, paused: true, max_per_buyer_in_group: null });
     await signIn(page, cluster, "#/products/groups/old");
     const warnings = page.locator(".setup-warnings li");
     await expect(warnings).toContainText([/test mode/, /paused/, /no mail/, /no limit/]);
@@ -210,14 +257,15 @@ test("warnings about the setup come with their remedies", async ({ page, cluster
     await submit(page, "Save", { "Limit per customer": "3" });
     await expect(warnings).toHaveText([/test mode/, /no mail/]);
 
-    // The copy of the old limit follows, and a product's own limit stays.
+    // A product's own limit stays, and the other follows the sale.
     await expect(figure(page, "Limit per customer")).toHaveText(
         "3 units in all. A lower limit applies to 1 product.",
     );
     expect(await cluster.call("GET", "/v1/products/old.s")).toMatchObject({
-        max_per_buyer: 3,
+        max_per_buyer: 2,
         max_per_buyer_in_group: null,
     });
+    expect(await cluster.call("GET", "/v1/products/old.m")).toMatchObject({ max_per_buyer: 3 });
 });
 
 test("a sale can be paused through a node that lags behind", async ({ page, cluster }) => {

@@ -360,3 +360,24 @@ test("a size keeps the SKU by which a count finds it", async ({ page, cluster })
     await expect(heading(page)).toHaveText("Counted");
     expect(await productsOf(cluster, "counted")).toMatchObject([{ sku: null }, { sku: "TEE-S" }]);
 });
+
+test("the form survives Back, and refuses the SKU of a running product", async ({ page, cluster }) => {
+    await cluster.product("running.s", { sku: "RUN-S" });
+    await signIn(page, cluster, "#/sales");
+    await page.getByRole("link", { name: "New sale" }).click();
+    await describeSale(page, "Second run", [["S", "3"]]);
+    await enter(page, { "SKU 1": "RUN-S" });
+
+    await page.goBack();
+    await page.getByRole("link", { name: "New sale" }).click();
+    await expect(page.getByLabel("Title", { exact: true })).toHaveValue("Second run");
+    await button(page, "Create and open the sale").click();
+    await expect(page.getByText('The product running.s has the SKU "RUN-S"')).toBeVisible();
+
+    await enter(page, { "SKU 1": "RUN2-S" });
+    await button(page, "Create and open the sale").click();
+    await expect(heading(page)).toHaveText("Second run");
+    await page.getByRole("link", { name: "Sales", exact: true }).first().click();
+    await page.getByRole("link", { name: "New sale" }).click();
+    await expect(page.getByLabel("Title", { exact: true })).toHaveValue("");
+});

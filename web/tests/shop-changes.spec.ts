@@ -30,7 +30,12 @@ test("a queue for scheduled products has a countdown", async ({ page, cluster })
     const { queue } = await cluster.call("GET", "/v1/groups/gig/access");
     expect(queue).toMatchObject({ state: "scheduled", opens_at });
 
-    await cluster.call("PUT", "/v1/groups/gig/access", { mode: "queue", max_active: 1, paused: true });
+    await cluster.call("PUT", "/v1/groups/gig/access", {
+        mode: "queue",
+        max_active: 1,
+        paused: true,
+        opens_at: null,
+    });
     await page.goto(`${cluster.url}/shop/gig`);
     await expect(page.locator(".countdown")).toHaveText(/^01hours5\dmin/);
     await button(page, "Join the queue").click();
@@ -91,7 +96,7 @@ test("a full quota sells out a scheduled product, and the waitlist gets the free
     await expect(page.locator(".step h2")).toHaveText("The sale starts soon");
 
     await cluster.product("hall.door", { name: "Concert / Door", waitlist: true, opens_at: inSeconds(7200) });
-    await cluster.product("hall.presale", { name: "Concert / Presale" });
+    await cluster.product("hall.presale", { name: "Concert / Presale", opens_at: null });
     await cluster.call("PUT", "/v1/groups/hall/quotas/seats", {
         capacity: 1,
         products: ["hall.door", "hall.presale"],
@@ -117,7 +122,7 @@ test("a full quota sells out a scheduled product, and the waitlist gets the free
 
 test("a queue with a full quota is sold out, and gets the freed seat", async ({ page, cluster }) => {
     await cluster.product("club.door", { name: "Door", opens_at: inSeconds(7200) });
-    await cluster.product("club.presale", { name: "Presale", payment: "none" });
+    await cluster.product("club.presale", { name: "Presale", payment: "none", opens_at: null });
     const resize = (capacity: number) =>
         cluster.call("PUT", "/v1/groups/club/quotas/seats", {
             capacity,

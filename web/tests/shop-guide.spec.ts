@@ -106,7 +106,7 @@ async function sell(
     await page.getByLabel("Code from the email").fill(codeOf(code));
     await button(page, "Sign in").click();
     await button(page, "Leave the queue").waitFor();
-    await shop.follow("flashsale product schedule");
+    await shop.run("flashsale product schedule --group hoodie --opens-at now");
     await shop.run("flashsale queue admit hoodie presale@example.org");
     await expect(step(page, "It’s your turn")).toBeVisible();
     const turn = await shop.mail("ann@example.org", "your turn");
@@ -211,15 +211,6 @@ test("the guide leads from photos and a sheet to a refund by a staff member", as
     await expect(page.locator("html")).toHaveAttribute("lang", "de");
     await inspect(page, "guide-german");
 
-    await shop.followAfter("restore the opening time");
-    const scheduled = { opens_at: "2030-11-27T09:00:00.000Z" };
-    expect(await shop.json("flashsale product show hoodie.l")).toMatchObject(scheduled);
-    expect((await shop.json("flashsale access show hoodie")).queue).toMatchObject({
-        ...scheduled,
-        state: "scheduled",
-        active: 0,
-    });
-
     await page.setViewportSize({ width: 1280, height: 800 });
     await page.goto(staffUrl("/console#/products/groups/hoodie"));
     const dialog = await open(page, "Edit settings");
@@ -281,6 +272,34 @@ test("the guide leads from photos and a sheet to a refund by a staff member", as
         ok: true,
         payments: 0,
         refunded_elsewhere: 2,
+    });
+});
+
+test("staff try the guide's sale, and leave nothing to undo", async ({ shop, page }) => {
+    await shop.open(1);
+    await shop.importSheet();
+    await shop.follow("flashsale access queue");
+    const code = (await shop.follow("flashsale code create")).trim();
+
+    await page.goto(`${shop.url}/shop/hoodie#code=${code}`);
+    await page.getByLabel("Email").fill("sam@example.org");
+    await button(page, "Sign in").click();
+    const mail = await shop.mail("sam@example.org", "is your code");
+    await page.getByLabel("Code from the email").fill(codeOf(mail));
+    await button(page, "Sign in").click();
+    await page.getByRole("radio", { name: /^M/ }).check();
+    await inspect(page, "guide-trial");
+    await button(page, "Buy now").click();
+    await pay(page, "sam@example.org", () => Promise.resolve());
+
+    const scheduled = { opens_at: "2030-11-27T09:00:00.000Z" };
+    await expect
+        .poll(() => shop.json("flashsale product show hoodie.m"))
+        .toMatchObject({ ...scheduled, current_stock: { available: 40 } });
+    expect((await shop.json("flashsale access show hoodie")).queue).toMatchObject({
+        ...scheduled,
+        state: "scheduled",
+        waiting: 0,
     });
 });
 

@@ -65,10 +65,12 @@ pub(crate) fn warn_about_split_articles(
 
 pub(crate) fn warn_about_full_pages(plan: &mut ImportPlan, stored: &[ProductJson]) {
     let unarchived = stored.iter().filter(|it| it.status != ProductStatus::Archived);
-    let mut is_shown: HashMap<_, _> = unarchived.map(|it| (&it.id, !it.requires_code)).collect();
+    let mut is_shown: HashMap<_, _> = unarchived.map(|it| (&it.id, !it.requires_code && !it.draft)).collect();
     for planned in &plan.products {
         let requires_code = match &planned.action {
-            ImportAction::Create { product } => Some(product["requires_code"] == true),
+            ImportAction::Create { product } => {
+                Some(product["requires_code"] == true || product["draft"] == true)
+            }
             ImportAction::Update { patch: Some(patch), .. } => patch["requires_code"].as_bool(),
             _ => None,
         };

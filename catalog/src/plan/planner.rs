@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::num::NonZeroU16;
 
 use api_model::request::{PriceBody, ProductBody, StockAdjustmentBody};
-use api_model::{PriceJson, ProductJson, Word};
+use api_model::{PriceJson, ProductJson, SaleState, Word};
 use engine::{AmountLimits, Currency, ProductStatus, ShardId, limits};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ use crate::plan::product_index::{ProductIndex, RowKey};
 use crate::plan::recount::{self, Count};
 use crate::plan::{group_checks, page_layout, product, product_check};
 use crate::report::{Error, FieldError, ImportReport};
-use crate::rows::parsed_product::ParsedProduct;
+use crate::rows::parsed_product::{ParsedProduct, Publication};
 use crate::rows::product_rows::ParsedSheet;
 use crate::values::field::{check_range, format_api_time};
 use crate::values::message::{self, Message};
@@ -122,8 +122,10 @@ struct Planner<'a> {
     /// The first spelling of each group, by its name in lowercase.
     group_spellings: HashMap<String, String>,
     index: ProductIndex<'a>,
-    /// For each product group, whether any of its products is on sale.
-    is_group_on_sale: HashMap<&'a str, bool>,
+    /// The first spelling of each id, by [`engine::ProductId::without_case`].
+    id_spellings: HashMap<String, String>,
+    /// For each group, the state of the product that is closest to being on sale. Only public ones count as on sale.
+    sale_states: HashMap<&'a str, Option<SaleState>>,
     /// The number of existing and planned products on each shard.
     product_count_by_shard: HashMap<ShardId, usize>,
 }
@@ -142,7 +144,8 @@ impl<'a> Planner<'a> {
             fields: report.headers.keys().copied().collect(),
             group_spellings: HashMap::new(),
             index: ProductIndex::new(cluster.products),
-            is_group_on_sale: HashMap::new(),
+            id_spellings: HashMap::new(),
+            sale_states: HashMap::new(),
             product_count_by_shard: HashMap::new(),
         };
 
@@ -150,10 +153,27 @@ impl<'a> Planner<'a> {
             planner.add_to_shard(&product.id);
             let group = product_id::group_of(&product.id);
             planner.group_spellings.entry(group.to_lowercase()).or_insert_with(|| group.to_owned());
-            *planner.is_group_on_sale.entry(product_id::group_of(&product.id)).or_default() |=
-                matches!(product.status.known(), Some(ProductStatus::Open | ProductStatus::SoldOut));
+            planner.first_spelling(&product.id);
+
+            let state = match product.status.known() {
+                Some(ProductStatus::Open | ProductStatus::SoldOut) if !product.requires_code => {
+                    Some(SaleState::OnSale)
+                }
+                Some(ProductStatus::Closed | ProductStatus::Archived | ProductStatus::Frozen) => {
+                    Some(SaleState::Ended)
+                }
+                Some(ProductStatus::Draft) => None,
+                _ => Some(SaleState::Scheduled),
+            };
+            let closest = planner.sale_states.entry(group).or_default();
+            *closest = closest.iter().copied().chain(state).min();
         }
         planner
+    }
+
+    fn first_spelling(&mut self, id: &str) -> &str {
+        let key = id.parse().map_or_else(|_| id.to_owned(), |id: engine::ProductId| id.without_case());
+        self.id_spellings.entry(key).or_insert_with(|| id.to_owned())
     }
 
     /// Adds one to the product count of the shard that owns `id`, and returns the new count.
@@ -167,7 +187,7 @@ impl<'a> Planner<'a> {
     fn similar_group_warning(&mut self, planned: &PlannedProduct) -> Option<Message> {
         let group = product_id::group_of(&planned.id);
         let first = self.group_spellings.entry(group.to_lowercase()).or_insert_with(|| group.to_owned());
-        (first != group && !self.is_group_on_sale.contains_key(group)).then(|| {
+        (first != group && !self.sale_states.contains_key(group)).then(|| {
             format!(
                 "{first} and {group} are different groups, each with its own page, queue and limit per buyer; spell \
                  them alike if they are one"
@@ -195,6 +215,14 @@ impl<'a> Planner<'a> {
     }
 
     fn plan_create(&mut self, parsed: &mut ParsedProduct) -> Result<ImportAction, FieldError> {
+        let first = self.first_spelling(&parsed.id);
+        if first != parsed.id {
+            return Err((
+                "id",
+                format!("differs from {first} only by case; use that spelling, or a different id").into(),
+            ));
+        }
+
         const MISSING: &str = "missing, and a new product needs it";
         let missing = |field: &'static str, remedy: &str| match self.fields.contains(&field) {
             true => (field, format!("{MISSING}; fill it in{remedy}").into()),
@@ -222,22 +250,7 @@ impl<'a> Planner<'a> {
             product.opens_at = Some(Some(format_api_time(time).map_err(|error| ("opens_at", error))?));
         }
 
-        let is_on_sale = self.is_within_schedule(
-            product.opens_at.as_ref().unwrap_or(&None),
-            product.closes_at.as_ref().unwrap_or(&None),
-        );
-        if parsed.paused == Some(true) {
-            product.paused = Some(true);
-            parsed.warnings.push("created paused because the file marks it as unpublished".into());
-        } else if is_on_sale && self.is_group_on_sale.get(product_id::group_of(&parsed.id)) == Some(&false) {
-            product.paused = Some(true);
-            parsed.warnings.push(
-                "created paused because no other variant of its group is on sale; schedule and resume it"
-                    .into(),
-            );
-        } else if is_on_sale {
-            parsed.warnings.push(message::OPENS_NOW.after(""));
-        }
+        self.plan_opening(parsed, &mut product);
 
         let product = json!(product);
         product_check::check(&product, None, &self.cluster)?;
@@ -249,6 +262,43 @@ impl<'a> Planner<'a> {
             return Err(("id", message.into()));
         }
         Ok(ImportAction::Create { product })
+    }
+
+    /// Decides whether a new product sells by its own times, or waits.
+    fn plan_opening(&self, parsed: &mut ParsedProduct, product: &mut ProductBody) {
+        let would_sell = self.is_within_schedule(
+            product.opens_at.as_ref().unwrap_or(&None),
+            product.closes_at.as_ref().unwrap_or(&None),
+        );
+        let sale = self.sale_states.get(product_id::group_of(&parsed.id)).copied().flatten();
+        if sale.is_none() {
+            // The rows are written in any order, so none may take anything from another.
+            product.max_per_buyer_in_group.get_or_insert_default();
+        }
+        if would_sell && sale == Some(SaleState::Scheduled) {
+            product.opens_at = None;
+        } else {
+            product.opens_at.get_or_insert_default();
+        }
+
+        let warning = match (parsed.publication, sale) {
+            (Some(Publication::Draft), _) => {
+                product.draft = Some(Some(true));
+                "created as a draft because the file marks it as unpublished".into()
+            }
+            (Some(Publication::Paused), _) => {
+                product.paused = Some(true);
+                "created paused because the file says so".into()
+            }
+            _ if !would_sell => return,
+            (_, Some(SaleState::Scheduled)) => "goes on sale with the rest of its group".into(),
+            (_, Some(SaleState::Ended)) => {
+                product.paused = Some(true);
+                "created paused because the rest of its group has ended; schedule and resume it".into()
+            }
+            _ => message::OPENS_NOW.after(""),
+        };
+        parsed.warnings.push(warning);
     }
 
     fn plan_update(
@@ -265,14 +315,21 @@ impl<'a> Planner<'a> {
 
         let is_read_only =
             matches!(product.status.known(), Some(ProductStatus::Archived | ProductStatus::Frozen));
-        match (parsed.paused, product.status == ProductStatus::Paused) {
-            (Some(true), false) if !is_read_only => {
-                body.paused = Some(true);
-                parsed.warnings.push("paused because the file marks it as unpublished".into());
+        let is_paused = product.status == ProductStatus::Paused;
+        match parsed.publication {
+            Some(Publication::Draft) if !product.draft && !is_read_only => {
+                body.draft = Some(Some(true));
+                parsed.warnings.push("becomes a draft because the file marks it as unpublished".into());
             }
-            (Some(false), true) => parsed
-                .warnings
-                .push(message::STAYS_PAUSED.after("stays paused although the file marks it as published")),
+            Some(Publication::Paused) if !is_paused && !product.draft && !is_read_only => {
+                body.paused = Some(true);
+                parsed.warnings.push("paused because the file says so".into());
+            }
+            Some(Publication::Published) if is_paused || product.status == ProductStatus::Draft => {
+                let state = if is_paused { "paused" } else { "a draft" };
+                let cause = format!("stays {state} although the file marks it as published");
+                parsed.warnings.push(message::STAYS_PAUSED.after(cause));
+            }
             _ => {}
         }
 

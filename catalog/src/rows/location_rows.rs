@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use crate::columns::column_map::ColumnMap;
 use crate::report::ImportReport;
-use crate::rows::parsed_product::ParsedProduct;
+use crate::rows::parsed_product::{ParsedProduct, Publication};
 use crate::rows::record::ProductRecord;
 use crate::values::cell::{Cell, Row};
 use crate::values::field::parse_bool;
@@ -17,8 +17,11 @@ const OFF_STATES: &str = "inactive disabled draft archived unpublished unlisted 
 /// Returns the rows whose units go on sale.
 pub(crate) fn selling_rows<'a>(rows: &[(ParsedProduct, &ProductRecord<'a>)]) -> Vec<&'a Row> {
     // A product that all its rows pause sells nothing.
-    let published: HashSet<_> =
-        rows.iter().filter(|(it, _)| it.paused != Some(true)).map(|(it, _)| &it.id).collect();
+    let published: HashSet<_> = rows
+        .iter()
+        .filter(|(it, _)| it.publication <= Some(Publication::Published))
+        .map(|(it, _)| &it.id)
+        .collect();
     let selling = rows.iter().filter(|(it, _)| it.stock > Some(0) && published.contains(&it.id));
     selling.map(|(_, record)| record.row).collect()
 }

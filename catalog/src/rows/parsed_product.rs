@@ -44,7 +44,7 @@ pub(crate) struct ParsedProduct {
     /// The sold units that `stock` leaves out.
     pub(crate) expected_sold: Option<u64>,
     pub(crate) has_sold_column: bool,
-    pub(crate) paused: Option<bool>,
+    pub(crate) publication: Option<Publication>,
     pub(crate) metadata: BTreeMap<String, String>,
     pub(crate) warnings: Vec<Message>,
 }
@@ -118,7 +118,7 @@ impl ParsedProduct {
             opens_at: or_cleared(record, "opens_at", opens_at),
             closes_at: or_cleared(record, "closes_at", closes_at),
             hold_seconds: read_seconds("hold_seconds")?,
-            max_per_buyer: read_limit("max_per_buyer")?,
+            max_per_buyer: or_cleared(record, "max_per_buyer", read_limit("max_per_buyer")?),
             max_per_buyer_in_group: or_cleared(
                 record,
                 "max_per_buyer_in_group",
@@ -148,9 +148,9 @@ impl ParsedProduct {
             stock: stock::read(record, &mut warnings)?,
             expected_sold: stock::read_expected_sold(record)?,
             has_sold_column: record.columns.headers.contains_key("expected_sold"),
-            paused: read_paused(record)?
-                .max(read_paused(&record.parent_record())?)
-                .max(record.columns.is_disabled_at_locations(record.row).then_some(true)),
+            publication: read_publication(record)?
+                .max(read_publication(&record.parent_record())?)
+                .max(record.columns.is_disabled_at_locations(record.row).then_some(Publication::Draft)),
             metadata: read_metadata(record)?,
             warnings,
         })
@@ -215,8 +215,16 @@ fn or_cleared<T>(record: &ProductRecord<'_>, field: &str, value: Option<T>) -> O
     (value.is_some() || record.cell_kind(field) == Some(CellKind::Null)).then_some(value)
 }
 
-/// Returns whether one of the columns for publication takes the product off sale, or `None` if all are empty.
-fn read_paused(record: &ProductRecord<'_>) -> Result<Option<bool>, FieldError> {
+/// From the least to the most strict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Publication {
+    Published,
+    Paused,
+    Draft,
+}
+
+/// Returns the strictest of the columns for publication, or `None` if all are empty.
+fn read_publication(record: &ProductRecord<'_>) -> Result<Option<Publication>, FieldError> {
     let is_unpublished = |text: &str| match text.to_lowercase().trim_end_matches(".0") {
         "active" | "published" | "publish" | "enabled" | "open" | "scheduled" | "sold_out" | "closed" => {
             Ok(false)
@@ -240,16 +248,25 @@ fn read_paused(record: &ProductRecord<'_>) -> Result<Option<bool>, FieldError> {
         _ => is_unpublished(text),
     };
 
-    let mut paused = None;
-    for value in [
-        record.parse("published", is_unpublished),
-        record.parse("visibility", is_hidden),
-        record.parse("status", is_unpublished),
-        record.parse("paused", parse_bool),
+    let mut publication = None;
+    for (field, is_off) in [
+        ("published", record.parse("published", is_unpublished)),
+        ("visibility", record.parse("visibility", is_hidden)),
+        ("status", record.parse("status", is_unpublished)),
+        ("paused", record.parse("paused", parse_bool)),
     ] {
-        paused = paused.max(value?);
+        // Only the API's own words leave a product public. A header such as `Hidden` is read as `paused` too.
+        let word = if field == "paused" {
+            record.columns.headers.get(field).map(|cell| &*cell.text)
+        } else {
+            record.text(field)
+        };
+        let is_pause = word.is_some_and(|word| is_among(&normalize_header(word), "paused frozen"));
+        let off = if is_pause { Publication::Paused } else { Publication::Draft };
+        publication =
+            publication.max(is_off?.map(|is_off| if is_off { off } else { Publication::Published }));
     }
-    Ok(paused)
+    Ok(publication)
 }
 
 fn read_description(

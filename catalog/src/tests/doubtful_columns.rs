@@ -41,7 +41,7 @@ fn one_message_names_every_column_and_its_flag() {
     let mappings = ["Counted Quantity=stock", "Mostrar en tienda=published", "Precio promocional=sale_price"];
     let product = &created(&file, with_columns(&mappings, &headers[3..]), "")[0];
     assert_eq!(
-        json!([product["stock"], product["paused"], product["price"]["amount"]]),
+        json!([product["stock"], product["draft"], product["price"]["amount"]]),
         json!([4, true, 4000])
     );
 }

@@ -43,11 +43,12 @@ fn shopify_variants_inherit_from_their_parent_product() {
         "sku": "Trail Runner - 43", "name": "Trail Runner - 43", "stock": 10, "payment": "provider",
         "price": {"amount": 13450, "currency": "eur"}, "image_url": "https://shop.example/runner.jpg",
         "description": "Light, fast & limited.\n- 240 g\n- 6 mm drop", "position": 300,
+        "opens_at": null, "max_per_buyer_in_group": null,
     });
     assert_eq!(old_header_plan["products"][2]["product"], expected);
     assert_eq!(old_header_plan["products"][4]["sku"], "004217");
     assert_eq!(
-        planned_values(&old_header_plan, "/product/paused"),
+        planned_values(&old_header_plan, "/product/draft"),
         json!([null, null, null, null, null, null, true])
     );
     assert_eq!(old_header_plan["ignored_columns"], json!(["Vendor", "Option1 Name", "Option2 Name"]));
@@ -71,7 +72,7 @@ fn woocommerce_imports_simple_products_and_variations() {
     assert_eq!(planned_values(&plan, "/id"), json!(["cap.cap-red", "cap.cap-blue", "song"]));
     assert_eq!(planned_values(&plan, "/product/price/amount"), json!([800, 1000, 200]));
     assert_eq!(planned_values(&plan, "/product/stock"), json!([4, 0, 9]));
-    assert_eq!(planned_values(&plan, "/product/paused"), json!([true, true, null]));
+    assert_eq!(planned_values(&plan, "/product/draft"), json!([true, true, null]));
     assert_eq!(planned_values(&plan, "/product/description")[0], "One\nTwo");
     assert_eq!(planned_values(&plan, "/product/image_url")[0], "https://a.example/1.jpg");
     assert_first_invalid_row(&plan, 5, "Stock", "share");

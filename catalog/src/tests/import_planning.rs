@@ -116,13 +116,16 @@ fn a_reimport_never_starts_a_sale() {
         "rescheduled",
     );
 
-    let new_variant_paused_values = |status| {
-        planned_values(
-            &plan_reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euro_parse_options()),
-            "/product/paused",
-        )
+    // A new variant without `opens_at` waits for its sale, and one with `null` does not.
+    let opening_of_new_variant = |status| {
+        let plan = plan_reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euro_parse_options());
+        let product = &planned_values(&plan, "/product")[0];
+        (product.get("opens_at").cloned(), product["paused"] == true)
     };
-    assert_eq!(["scheduled", "open"].map(new_variant_paused_values), [json!([true]), json!([null])]);
+    assert_eq!(
+        ["scheduled", "open", "closed"].map(opening_of_new_variant),
+        [(None, false), (Some(json!(null)), false), (Some(json!(null)), true)]
+    );
 }
 
 #[test]

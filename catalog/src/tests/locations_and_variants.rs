@@ -32,7 +32,7 @@ fn only_location_is_read_without_options() {
 fn chosen_locations_decide_stock_price_and_publication() {
     assert_eq!(created(SQUARE, at_locations(&["depot", "Depot"]), "/stock"), json!([3, 4]));
     assert_eq!(created(SQUARE, at_locations(&["Depot"]), "/price/amount"), json!([500, 600]));
-    assert_eq!(created(SQUARE, at_locations(&["Main St"]), "/paused"), json!([null, true]));
+    assert_eq!(created(SQUARE, at_locations(&["Main St"]), "/draft"), json!([null, true]));
     assert_eq!(created(SQUARE, at_locations(&["Main St", "Depot"]), "/stock"), json!([13, 4]));
     assert_eq!(created(LOYVERSE, at_locations(&["Shop"]), "/stock"), json!([0, 8]));
     let plan = try_plan_import(LOYVERSE, at_locations(&["Shop", "Depot"]), &[]).expect("a plan");
@@ -118,7 +118,7 @@ fn variant_takes_its_parents_price_and_visibility() {
     );
     assert_eq!(planned_values(&plan, "/product/name"), json!(["Tee - Red / S", "Tee - M"]));
     assert_eq!(planned_values(&plan, "/product/price/amount"), json!([1500, 3000]));
-    assert_eq!(planned_values(&plan, "/product/paused"), json!([true, true]));
+    assert_eq!(planned_values(&plan, "/product/draft"), json!([true, true]));
 }
 
 #[test]

@@ -187,7 +187,7 @@ fn translated_woocommerce_headers_are_read() {
         let plan = plan_import(format!("{headers}\n{rows}"));
         let expected = json!({
             "sku": "cap-s", "name": "Cap - S", "stock": 4, "price": {"amount": 3000, "currency": "eur"},
-            "payment": "provider", "paused": true, "position": 100,
+            "payment": "provider", "draft": true, "position": 100, "opens_at": null, "max_per_buyer_in_group": null,
         });
         assert_eq!(planned_values(&plan, "/product"), json!([expected]), "{plan}");
         assert_eq!(plan["ignored_columns"], json!([]));
@@ -205,7 +205,7 @@ fn magento_export_keeps_status_price_and_variants() {
         part,,simple,Part,,1,Not Visible Individually,5,,9,";
     let plan = plan_import(file);
     assert_eq!(planned_values(&plan, "/id"), json!(["mug", "tee.tee-s", "part"]), "{plan}");
-    assert_eq!(planned_values(&plan, "/product/paused"), json!([true, null, true]));
+    assert_eq!(planned_values(&plan, "/product/draft"), json!([true, null, true]));
     assert_eq!(planned_values(&plan, "/product/price/amount"), json!([2500, 2000, 500]));
     assert_eq!(planned_values(&plan, "/product/description"), json!(["Big & red", "Soft", null]));
 }
@@ -216,12 +216,12 @@ fn other_shops_are_read_as_plain_sheets() {
     let plan = plan_import(file);
     assert_eq!(planned_values(&plan, "/id"), json!(["Tee.t1", "Tee.t2", "c1"]));
     assert_eq!(planned_values(&plan, "/product/name"), json!(["Tee - S", "Tee - M", "Cap"]));
-    assert_eq!(planned_values(&plan, "/product/paused"), json!([true, true, null]));
+    assert_eq!(planned_values(&plan, "/product/draft"), json!([true, true, null]));
     assert_eq!(planned_values(&plan, "/product/description"), json!(["Soft", "Soft", "a <b> c"]));
     let named = plan_import("name,sku,Option1 Value,price,stock,hidden\nTee S,a,S,5,1,yes\nTee M,b,M,5,1,no");
     assert_eq!(planned_values(&named, "/id"), json!(["a", "b"]));
     assert_eq!(planned_values(&named, "/product/name"), json!(["Tee S", "Tee M"]));
-    assert_eq!(planned_values(&named, "/product/paused"), json!([true, null]));
+    assert_eq!(planned_values(&named, "/product/draft"), json!([true, null]));
 }
 
 #[test]
@@ -313,7 +313,7 @@ fn mapping_names_unknown_columns() {
     let mappings = ["#=sku", "vare=name", "Pris (EUR) = price", "Antall=stock", "Farge=metadata.color"];
     let expected = json!({
         "sku": "7", "name": "Lue", "stock": 4, "price": {"amount": 1990, "currency": "eur"}, "payment": "provider",
-        "metadata": {"color": "rød"},
+        "metadata": {"color": "rød"}, "opens_at": null, "max_per_buyer_in_group": null,
     });
     assert_eq!(created(file, with_columns(&mappings, &[]), ""), json!([expected]));
     for (mapping, ignored, cause) in [

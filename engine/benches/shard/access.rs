@@ -229,7 +229,12 @@ fn measure_restock(reporter: &Reporter, buyer_count: u64) {
     let terms = fixture.shard.product(&product).expect("the product exists").terms;
     let put = PutProduct { product: product.clone(), terms, if_revision: None };
     let details = ProductDetails { has_waitlist: true, ..ProductDetails::default() };
-    fixture.execute([Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))]);
+    fixture.execute([Command::SaveProduct(Box::new(SaveProduct {
+        inherited: Default::default(),
+        put,
+        details,
+        paused: None,
+    }))]);
     join_all(&mut fixture, 0..buyer_count, &JoinRequest::Waitlist { product: product.clone(), quantity: 1 });
     let (id, reason) = (AdjustmentId::new(SHARD_ID, 0, 1), parse_text("a delivery"));
     let first_batch_timing = fixture.execute([Command::AdjustStock(AdjustStock {

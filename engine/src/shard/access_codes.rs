@@ -53,7 +53,7 @@ fn put_set(
     let others = || shard.codes.sets_of_group(group).filter(|set| set.name != *name);
     let listed_count = terms.unlocks.len() + others().map(|set| set.terms.unlocks.len()).sum::<usize>();
     if terms.max_uses == Some(0)
-        || (!terms.skips_queue && terms.unlocks.is_empty())
+        || (!terms.skips_queue && !terms.extension.is_trial && terms.unlocks.is_empty())
         || terms.valid_until.is_some_and(|until| Some(until) <= terms.valid_from)
         || others().count() >= CODE_SETS_PER_GROUP
         || listed_count > LISTED_PRODUCTS_PER_GROUP
@@ -124,8 +124,7 @@ fn revoke(shard: &mut Shard, group: &GroupId, hashes: &[CodeHash]) -> Result<u32
 
 impl Shard {
     fn can_have_codes(&self, group_or_gate: &GroupId) -> bool {
-        self.products.oldest_in_group(group_or_gate).is_some()
-            || self.access.gates.contains_key(group_or_gate)
+        self.sales.find(group_or_gate).is_some() || self.access.gates.contains_key(group_or_gate)
     }
 
     pub(super) fn find_code(&self, group: &str, hash: &CodeHash) -> Option<(&Code, &CodeSetView)> {
@@ -151,10 +150,13 @@ impl Shard {
         code_use: Option<CodeUse>,
     ) -> Result<(), Refusal> {
         let Product { id, details, .. } = self.products.at(product);
-        if code_use.is_none() && !*details.requires_code {
+        let code = code_use.and_then(|it| self.codes.code(&it.hash).zip(self.codes.set(it.set)));
+        // A trial's hold can outlast the opening, and must not then grow past the queue.
+        let is_trial_only =
+            code.is_some_and(|(_, set)| set.terms.extension.is_trial && !set.terms.skips_queue);
+        if (code_use.is_none() || is_trial_only) && !*details.requires_code {
             return self.check_admitted(product, buyer);
         }
-        let code = code_use.and_then(|it| self.codes.code(&it.hash).zip(self.codes.set(it.set)));
         let code = code.filter(|(_, set)| !*details.requires_code || set.terms.unlocks.contains(id));
         let problem =
             code.map_or(Some(CodeProblem::Unknown), |(code, set)| self.code_problem(code, &set.terms));

@@ -51,8 +51,8 @@ impl Shard {
         reservation_checks::check_reservable(self, &attempt, product, buyer)
     }
 
-    /// Returns the refusal that is true for every buyer, if the product's sale has not opened or has no room for a unit.
-    /// A product with lanes has none, because another lane may have units.
+    /// Returns the refusal that is true for every buyer without a trial code, if the product's sale has not opened or has
+    /// no room for a unit. A product with lanes has none, because another lane may have units.
     pub fn refusal_for_everyone(&self, product: &str) -> Option<Refusal> {
         let slot = self.products.find(self.hash_key.as_ref()?, product)?;
         let product @ Product { lane: None, .. } = self.products.at(slot) else { return None };

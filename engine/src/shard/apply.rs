@@ -39,7 +39,7 @@ impl Shard {
         self.advance_time(batch, events.as_deref_mut());
         self.execute_all(batch, outcomes, events.as_deref_mut());
 
-        if !self.cancellations.records.is_empty() {
+        if !self.cancellations.work.is_empty() {
             let mut ctx = ApplyContext::new(self, events);
             ctx.run_cancellation_steps();
             ctx.shard.update_access_schedules();

@@ -140,8 +140,8 @@ impl SharedResult {
 }
 
 impl Shard {
-    /// Returns whether `refusal` is true for a whole crowd that wants `product` (ADR 5). `NotFound` and `NotAdmitted`
-    /// exclude attempts with a code, and the latter also [`Shard::admitted_buyers`].
+    /// Returns whether `refusal` is true for a whole crowd that wants `product` (ADR 5). `NotFound`,
+    /// `SaleNotStarted` and `NotAdmitted` exclude attempts with a code, and the last also [`Shard::admitted_buyers`].
     pub fn is_crowd_refusal(&self, product: &str, refusal: &Refusal) -> bool {
         let find_without_lanes = || {
             let slot = self.products.find(self.hash_key.as_ref()?, product)?;
@@ -154,7 +154,7 @@ impl Shard {
             Refusal::SalePaused | Refusal::SaleEnded => find_without_lanes()
                 .is_some_and(|slot| reservation_checks::check_sale_open(self, slot).as_ref() == Err(refusal)),
             Refusal::NotFound => {
-                find_without_lanes().is_some_and(|slot| *self.products.at(slot).details.requires_code)
+                find_without_lanes().is_some_and(|slot| !self.products.at(slot).details.is_public())
             }
             Refusal::NotAdmitted(mode) => {
                 find_without_lanes().is_some_and(|slot| self.access_mode_of(slot) == *mode)

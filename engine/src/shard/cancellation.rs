@@ -60,7 +60,7 @@ pub(super) fn cancel_sale(ctx: &mut ApplyContext<'_>, group: &GroupId) -> Handle
 impl Shard {
     #[inline]
     pub(super) fn cancellation_of(&self, product: StorageSlot) -> Option<&Cancellation> {
-        self.cancellations.get(self.products.at(product).group_number)
+        self.sale_of(product).cancellation.as_deref()
     }
 
     /// Starts `round` for the product's group, unless it has started. The first round scans all reservations and
@@ -74,7 +74,7 @@ impl Shard {
         if round <= old.round {
             return;
         }
-        self.cancellations.put(number, Cancellation { round, ..old }, &mut self.digest);
+        self.sales.set_cancellation(number, Cancellation { round, ..old }, &mut self.digest);
         match self.cancellations.work.get(&number) {
             Some(work) => {
                 let orders = work.attention.keys().map(|&id| (number, RecordId::Order(id)));
@@ -86,17 +86,17 @@ impl Shard {
 
     /// Names the operator who first cancelled the sale.
     pub(super) fn attribute_cancellation(&mut self, group: &GroupId, activity: &Activity) {
-        let Some(product) = self.products.oldest_in_group(group) else { return };
-        if let Some(old) = self.cancellation_of(product).filter(|cancellation| cancellation.round == 1) {
+        let Some(sale) = self.sales.find(group) else { return };
+        if let Some(old) = sale.cancellation.as_deref().filter(|cancellation| cancellation.round == 1) {
             let new = Cancellation { activity: Some(activity.clone()), ..old.clone() };
-            self.cancellations.put(self.products.at(product).group_number, new, &mut self.digest);
+            self.sales.set_cancellation(sale.number, new, &mut self.digest);
         }
     }
 
     /// Builds the index of the cancelled groups that `is_new` selects by number.
     pub(crate) fn index_cancellations(&mut self, is_new: impl Fn(u32) -> bool) {
         let numbers =
-            Vec::from_iter(self.cancellations.records.keys().copied().filter(|&number| is_new(number)));
+            self.sales.snapshot().slots_where(|sale| sale.cancellation.is_some() && is_new(sale.number));
         if numbers.is_empty() {
             return;
         }
@@ -123,7 +123,7 @@ impl Shard {
     /// Notes that a hold or an order has changed, in case its sale is cancelled.
     #[inline]
     pub(super) fn note_change(&mut self, product: StorageSlot, record: RecordId) {
-        if !self.cancellations.records.is_empty() && self.cancellation_of(product).is_some() {
+        if !self.cancellations.work.is_empty() && self.cancellation_of(product).is_some() {
             self.cancellations.changed.push((self.products.at(product).group_number, record));
         }
     }
@@ -168,7 +168,7 @@ impl Shard {
     fn update_readiness(&mut self, group_number: u32) {
         let cancellations = &mut self.cancellations;
         let (Some(record), Some(work)) =
-            (cancellations.records.get(&group_number), cancellations.work.get(&group_number))
+            (&self.sales.at(group_number).cancellation, cancellations.work.get(&group_number))
         else {
             return;
         };
@@ -244,7 +244,7 @@ impl Shard {
 
     /// Iterates over the archive files with orders that a cancellation must refund. The leader restores them.
     pub fn archive_files_to_refund(&self) -> impl Iterator<Item = &ArchiveFile> {
-        let files = self.archive_manifest.files().filter(|_| !self.cancellations.records.is_empty());
+        let files = self.archive_manifest.files().filter(|_| !self.cancellations.work.is_empty());
         files.map(|file| &**file).filter(|file| {
             let unrefunded = [OrderStatus::Confirmed, OrderStatus::PartiallyRefunded];
             unrefunded.into_iter().any(|status| file.totals.order_count(Some(status)) > 0)
@@ -257,7 +257,7 @@ impl Shard {
 
     pub(super) fn cancellation_view(&self, group: &GroupId) -> Option<CancellationView> {
         let slots = self.products.group_slots(group);
-        let number = self.products.at(*slots.first()?).group_number;
+        let number = self.sales.find(group)?.number;
         let mut stats = self.stats.sum(&slots);
         if self.has(Feature::UnpaidCancellations) {
             for currency in Vec::from_iter(stats.revenues().iter().map(|revenue| revenue.currency)) {
@@ -268,7 +268,12 @@ impl Shard {
             }
         }
         Some(CancellationView {
-            cancelled_at: self.cancellations.get(number).map(|cancellation| cancellation.cancelled_at),
+            cancelled_at: self
+                .sales
+                .at(number)
+                .cancellation
+                .as_ref()
+                .map(|cancellation| cancellation.cancelled_at),
             stats,
             attention_count: self
                 .cancellations
@@ -284,7 +289,7 @@ impl Shard {
         after: Option<OrderId>,
         limit: u8,
     ) -> Option<Vec<(AttentionReason, OrderView)>> {
-        let number = self.products.at(self.products.oldest_in_group(group)?).group_number;
+        let number = self.sales.find(group)?.number;
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let listed =
             self.cancellations.work.get(&number).into_iter().flat_map(|work| work.attention.range(range));

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::Shard;
 use crate::containers::StorageSlot;
+use crate::state::products::sales::Sale;
 use crate::types::{ConflictingStatus, GroupFeature, InvalidField, ProductId, Refusal};
 
 impl Shard {
     /// Refuses to give a group `feature` if it has lanes, even of an archived product, or is sold by a draw.
     pub(super) fn check_feature_allowed(&self, group: &str, feature: GroupFeature) -> Result<(), Refusal> {
-        let Some(product) = self.products.oldest_in_group(group) else { return Ok(()) };
+        let Some(&Sale { first_product: product, .. }) = self.sales.find(group) else { return Ok(()) };
         if self.products.has_lanes_in_group_of(product) {
             Err(Refusal::Conflict(ConflictingStatus::LanesWith(feature)))
         } else if feature != GroupFeature::Codes && self.is_sold_by_draw(product) {
@@ -21,7 +22,7 @@ impl Shard {
 
     /// Returns the first feature, in the order of declaration, that the group uses. Cost: O(its products).
     pub(super) fn feature_in_use(&self, group: &str) -> Option<GroupFeature> {
-        let mut products = self.products.iter_same_group(self.products.oldest_in_group(group)?);
+        let mut products = self.products.iter_same_group(self.sales.find(group)?.first_product);
         let features = [
             (self.quotas.of_group(group).next().is_some(), GroupFeature::Quotas),
             (self.allows_carts(group), GroupFeature::Carts),
@@ -32,7 +33,7 @@ impl Shard {
     }
 
     pub(super) fn allows_carts(&self, group: &str) -> bool {
-        self.sales.get(group).is_some_and(|sale| sale.settings.allows_carts)
+        self.sales.find(group).and_then(Sale::settings).is_some_and(|settings| settings.allows_carts)
     }
 
     /// Finds the products that a quota or a set of codes lists.
@@ -54,7 +55,7 @@ impl Shard {
     pub fn competing_product<'a>(&'a self, product: &'a ProductId) -> &'a ProductId {
         let group = product.group();
         let is_shared = self.quotas.of_group(group).next().is_some() || self.allows_carts(group);
-        let oldest = is_shared.then(|| self.products.oldest_in_group(group)).flatten();
-        oldest.map_or(product, |slot| &self.products.at(slot).id)
+        let sale = is_shared.then(|| self.sales.find(group)).flatten();
+        sale.map_or(product, |sale| &self.products.at(sale.first_product).id)
     }
 }

@@ -182,9 +182,7 @@ fn find_slot(shard: &Shard, id: &ProductId) -> Option<StorageSlot> {
 /// buyer's home lane, on their admission, or on the charges for their address.
 fn treats_buyers_alike(shard: &Shard, slot: StorageSlot) -> bool {
     let product = shard.products.at(slot);
-    product.lane.is_none()
-        && !product.tracking.has_access_lists
-        && shard.sales.rates(|| product.id.group()).is_none()
+    product.lane.is_none() && !product.tracking.has_access_lists && shard.rates_of(slot).is_none()
 }
 
 /// Stores the buyer, the hold, its timer and its key. This must build the same records and digests as

@@ -146,6 +146,11 @@ impl Shard {
             return false;
         }
 
+        // Nor does one mark the opening of a queue, from which an attempt no longer needs its trial code.
+        if code.is_some_and(|(_, set)| set.terms.extension.is_trial) {
+            return false;
+        }
+
         let is_covered = |slot| self.products.at(slot).lane.is_none() && !self.may_owe_units(slot);
         let claim = availability.claim;
         reserve.lines().all(|(product, _)| self.products.slot_of(product).is_some_and(is_covered))

@@ -10,7 +10,7 @@ use crate::types::{CommandSuccess, GroupFeature, GroupId, InvalidField, QuotaNam
 
 pub(super) fn set(ctx: &mut ApplyContext<'_>, SetQuota { group, name, terms }: &SetQuota) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    ctx.shard.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
+    ctx.shard.sales.find(group).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
     let new = terms.as_ref().map(|terms| check_terms(shard, group, name, terms)).transpose()?;
@@ -70,7 +70,7 @@ impl Shard {
     }
 
     pub(super) fn quota_views(&self, group: &GroupId) -> Option<Vec<QuotaView>> {
-        self.products.oldest_in_group(group)?;
+        self.sales.find(group)?;
         Some(self.quotas.of_group(group).map(|quota| self.quota_view(quota)).collect())
     }
 

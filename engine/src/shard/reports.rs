@@ -79,7 +79,7 @@ impl Shard {
     }
 
     pub(super) fn report_view(&self, group: &GroupId, after: Option<&ProductId>) -> Option<ReportView> {
-        self.products.oldest_in_group(group)?;
+        self.sales.find(group)?;
         let slots = self.products.group_slots(group);
         let report = self.reports.get(group);
         let page = slots.iter().filter(|&&slot| Some(&self.products.at(slot).id) > after);

@@ -2,15 +2,17 @@
 
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use super::shared::sale_terms;
 use crate::containers::StorageSlot;
 use crate::containers::hashing;
 use crate::state::products::product::Product;
+use crate::state::products::sales::Sale;
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::{LISTED_SALES_MAX, SALE_TITLES_PER_PAGE};
-use crate::types::sale::{AddressProblem, CardHash, Quote, SaleSettings, SaleView, SetSale};
+use crate::types::sale::{AddressProblem, CardHash, Quote, Rates, SaleSettings, SaleView, SetSale};
 use crate::types::{
-    BuyerId, CommandSuccess, ConflictingStatus, GroupFeature, GroupId, InvalidField, Metadata, ProductId,
-    ProductName, Refusal, SaleTerms,
+    BuyerId, CommandSuccess, ConflictingStatus, Feature, GroupFeature, GroupId, InvalidField, Metadata,
+    ProductId, ProductName, Refusal, SaleTerms,
 };
 
 pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResult {
@@ -32,7 +34,7 @@ pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResul
         ctx.shard.check_feature_allowed(group, GroupFeature::Carts)?;
     }
 
-    let product = ctx.shard.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
+    let product = ctx.shard.sales.find(group).ok_or(Refusal::NotFound)?.first_product;
     // The orders of archived products count too, so their lanes matter.
     if settings.extension.max_per_buyer.is_some() && ctx.shard.products.has_lanes_in_group_of(product) {
         return Err(Refusal::Conflict(ConflictingStatus::LanesWithGroupLimit));
@@ -43,9 +45,13 @@ pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResul
     }
 
     if sale.settings != *settings {
+        let old_limit = sale.settings.extension.max_per_buyer;
         sale.revision += 1;
         sale.settings = settings.clone();
-        ctx.shard.sales.put(sale.clone(), &mut ctx.shard.digest);
+        ctx.shard.sales.set_view(ctx.shard.sale_of(product).number, sale.clone(), &mut ctx.shard.digest);
+        if ctx.shard.has(Feature::SaleSchedules) && old_limit != settings.extension.max_per_buyer {
+            sale_terms::follow_limit(ctx, group, old_limit);
+        }
     }
     Ok((CommandSuccess::Sale(Box::new(sale)), IdempotencyTarget::Admin))
 }
@@ -77,21 +83,32 @@ impl Shard {
     /// # Errors
     /// Returns [`Refusal::NotFound`] if the group has no product.
     pub fn sale(&self, group: &GroupId) -> Result<SaleView, Refusal> {
-        self.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
-        Ok(self.sales.get(group).cloned().unwrap_or_else(|| SaleView::unset(group)))
+        let sale = self.sales.find(group).ok_or(Refusal::NotFound)?;
+        Ok(sale.view.as_deref().cloned().unwrap_or_else(|| SaleView::unset(group)))
+    }
+
+    #[inline(always)]
+    pub(super) fn sale_of(&self, product: StorageSlot) -> &Sale {
+        self.sales.at(self.products.at(product).group_number)
+    }
+
+    #[inline(always)]
+    pub(super) fn rates_of(&self, product: StorageSlot) -> Option<&Rates> {
+        self.sale_of(product).settings()?.rates.as_ref()
     }
 
     pub(super) fn listed_sales(&self) -> Vec<SaleView> {
         let is_running =
             |group| self.products.group_slots(group).into_iter().any(|slot| !self.products.at(slot).archived);
-        let listed = self.sales.iter().filter(|sale| sale.settings.is_listed && is_running(&sale.group));
-        listed.take(LISTED_SALES_MAX).map(|sale| SaleView::clone(sale)).collect()
+        let listed =
+            self.sales.views_after(None).filter(|sale| sale.settings.is_listed && is_running(&sale.group));
+        listed.take(LISTED_SALES_MAX).cloned().collect()
     }
 
     pub(super) fn sale_titles(&self, after: Option<&GroupId>) -> Vec<(GroupId, ProductName)> {
         let titled = self
             .sales
-            .iter_after(after)
+            .views_after(after)
             .filter_map(|it| Some((it.group.clone(), it.settings.title.clone()?)));
         titled.take(SALE_TITLES_PER_PAGE).collect()
     }
@@ -101,7 +118,7 @@ impl Shard {
     #[inline(always)]
     pub(super) fn group_limit(&self, product: &Product) -> Option<u32> {
         let own = product.terms.max_per_buyer_in_group;
-        match self.sales.max_per_buyer(|| product.id.group()) {
+        match self.sales.at(product.group_number).max_per_buyer() {
             Some(limit) => Some(limit.min(own.unwrap_or(limit))),
             None => own,
         }
@@ -118,9 +135,7 @@ impl Shard {
     }
 
     pub(super) fn limits_per_article(&self, product: StorageSlot) -> bool {
-        self.sales
-            .get(self.products.at(product).id.group())
-            .is_some_and(|sale| *sale.settings.limits_per_article)
+        self.sale_of(product).settings().is_some_and(|settings| *settings.limits_per_article)
     }
 
     /// Returns whether two products of a group are variants of one article. As on the sale page, a group that names no
@@ -135,7 +150,10 @@ impl Shard {
 
     /// Refuses terms that the settings of the product's group do not allow.
     pub(super) fn check_terms_fit_sale(&self, product: &ProductId, terms: &SaleTerms) -> Result<(), Refusal> {
-        self.sales.get(product.group()).map_or(Ok(()), |sale| check_terms(&sale.settings, terms))
+        self.sales
+            .find(product.group())
+            .and_then(Sale::settings)
+            .map_or(Ok(()), |settings| check_terms(settings, terms))
     }
 
     /// Returns the charges for units that cost `subtotal`, or `None` if the product's group has no rates.
@@ -146,14 +164,14 @@ impl Shard {
         subtotal: u64,
         metadata: &Metadata,
     ) -> Option<Result<Quote, AddressProblem>> {
-        Some(self.sales.rates(|| self.products.at(product).id.group())?.quote(subtotal, metadata))
+        Some(self.rates_of(product)?.quote(subtotal, metadata))
     }
 
     /// If the product's group has a limit per card, returns the hash under which `card` counts, and whether it
     /// has reached the limit. The hash differs between groups, so it does not link a buyer's orders.
     pub(super) fn card_usage(&self, product: StorageSlot, card: &CardHash) -> Option<(CardHash, bool)> {
         let group = self.products.at(product).id.group();
-        let limit = self.sales.get(group)?.settings.max_orders_per_card?;
+        let limit = self.sale_of(product).settings()?.max_orders_per_card?;
         let hash =
             keyed_hash(self.hash_key.as_ref()?, &[&b"card "[..], &card[..], group.as_bytes()].concat());
         Some((hash, self.orders.sale_index.has_orders(hash, limit)))

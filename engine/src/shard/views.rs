@@ -67,10 +67,14 @@ impl Shard {
             terms: product.terms.clone(),
             details: product.details.0.clone(),
             revision: product.revision,
-            paused: product.paused,
+            paused: product.is_paused(),
             archived: product.archived,
             cancellation_round: OmittedIfDefault(
-                self.cancellations.get(product.group_number).map_or(0, |cancellation| cancellation.round),
+                self.sales
+                    .at(product.group_number)
+                    .cancellation
+                    .as_ref()
+                    .map_or(0, |cancellation| cancellation.round),
             ),
             created_at: product.created_at,
         })

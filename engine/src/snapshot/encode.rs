@@ -70,8 +70,10 @@ impl StateSnapshot {
         );
 
         let payment_event_cursors: Vec<_> = self.provider_event_cursors.clone().into_iter().collect();
-        let sales: Vec<_> = self.sales.iter().cloned().collect();
-        let mut cancellations: Vec<_> = self.cancellations.values().cloned().collect();
+        let mut sales = Vec::from_iter(self.sales.iter().filter_map(|sale| sale.view.clone()));
+        sales.sort_unstable_by(|a, b| a.group.cmp(&b.group));
+        let mut cancellations =
+            Vec::from_iter(self.sales.iter().filter_map(|sale| sale.cancellation.as_deref().cloned()));
         cancellations.sort_unstable_by(|a, b| a.group.cmp(&b.group));
         let revocations = self.revocations.to_vec();
         let reports = Vec::from_iter(self.reports.iter().cloned());

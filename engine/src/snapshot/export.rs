@@ -75,7 +75,8 @@ impl StateSnapshot {
         let retained_reservation_ids: BTreeSet<_> =
             finished_sale_reservations.map(|reservation| reservation.id).collect();
         let archivable_orders = self.orders.enumerate().filter(|&(slot, order)| {
-            let is_cancelled = self.cancellations.contains_key(&self.products.at(order.product).group_number);
+            let is_cancelled =
+                self.sales.at(self.products.at(order.product).group_number).cancellation.is_some();
             is_finished(order.product)
                 && !(is_cancelled && order.can_be_withdrawn())
                 && !retained_reservation_ids.contains(&order.reservation)

@@ -39,7 +39,7 @@ use crate::types::storefront::{ImagePart, StorefrontView};
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
     AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, MerchantReference, Metadata,
-    Money, OrderId, PaymentReference, ProductDetails, ProductId, Recovery, RefundId, ReservationId,
+    Money, OrderId, OwnTerms, PaymentReference, ProductDetails, ProductId, Recovery, RefundId, ReservationId,
     SaleTerms, ShardId, Sku, Stock, UnixMillis,
 };
 
@@ -122,6 +122,7 @@ pub(super) struct ProductRow {
     pub(super) stock: Stock,
     pub(super) demand: OmittedIfDefault<Demand>,
     pub(super) created_at: UnixMillis,
+    pub(super) own_terms: OwnTerms,
     pub(super) paused: bool,
     pub(super) frozen: bool,
     pub(super) archived: bool,

@@ -131,12 +131,7 @@ impl SnapshotLoader {
                 self.shard.set_recovery(recovery);
                 Ok(())
             }
-            SnapshotSection::Sale(sale) => {
-                // Apply divides by a value that only validation keeps above zero.
-                let is_unusable =
-                    !sale.settings.is_valid() || self.shard.sales.put(*sale, &mut self.shard.digest);
-                if is_unusable { Err(Error::DuplicateId) } else { Ok(()) }
-            }
+            SnapshotSection::Sale(sale) => self.restore_sale(*sale),
             SnapshotSection::SignIns(rows) => {
                 let has_duplicate =
                     rows.into_iter().any(|row| self.shard.sign_ins.put(row, &mut self.shard.digest));
@@ -155,13 +150,9 @@ impl SnapshotLoader {
                 rows.into_iter().try_for_each(|row| self.restore_code_set(row))
             }
             SnapshotSection::Codes(rows) => rows.into_iter().try_for_each(|row| self.restore_code(row)),
-            SnapshotSection::Cancellations(rows) => rows.into_iter().try_for_each(|row| {
-                let shard = &mut self.shard;
-                let product = shard.products.oldest_in_group(&row.group).ok_or(Error::DanglingReference)?;
-                let is_duplicate =
-                    shard.cancellations.put(shard.products.at(product).group_number, row, &mut shard.digest);
-                if is_duplicate { Err(Error::DuplicateId) } else { Ok(()) }
-            }),
+            SnapshotSection::Cancellations(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_cancellation(row))
+            }
             SnapshotSection::Activity(rows) => {
                 let are_new =
                     rows.into_iter().all(|row| self.shard.activity.add(row, &mut self.shard.digest));

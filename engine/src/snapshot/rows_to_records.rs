@@ -24,6 +24,7 @@ use crate::state::orders::order::Order;
 use crate::state::orders::refund::Refund;
 use crate::state::orders::saga::Saga;
 use crate::state::outbox::{JournalState, OutboxPage};
+use crate::state::products::cancellations::Cancellation;
 use crate::state::products::product::Product;
 use crate::state::products::quotas::Quota;
 use crate::state::reservation::Reservation;
@@ -32,6 +33,7 @@ use crate::types::access_code::CodeSetView;
 use crate::types::archive::ArchiveFile;
 use crate::types::cart::Line;
 use crate::types::limits::EVENT_CONSUMERS_MAX;
+use crate::types::sale::SaleView;
 use crate::types::view::ReservationStatus;
 use crate::types::{AccountName, BuyerId, ConsumerName, EventBlock, ReservationId, UnixMillis};
 
@@ -43,14 +45,41 @@ impl SnapshotLoader {
             revision: row.revision,
             stock: row.stock,
             demand: *row.demand,
+            own_terms: row.own_terms,
             paused: row.paused,
             frozen: row.frozen,
             archived: row.archived,
             archived_at: *row.archived_at,
             ..Product::new(row.id, row.terms, row.created_at).with_details(row.details.0)
         };
-        let slot = self.shard.products.add(&hash_key, product);
+        let slot = self.shard.products.add(&hash_key, product, &mut self.shard.sales);
         self.shard.products.set_sale_timers(slot, self.shard.now);
+        Ok(())
+    }
+
+    pub(super) fn restore_sale(&mut self, view: SaleView) -> Result<(), Error> {
+        let shard = &mut self.shard;
+        let sale = shard.sales.find(&view.group).ok_or(Error::DanglingReference)?;
+        check_absent(sale.view.as_ref())?;
+        // Apply divides by a value that only validation keeps above zero.
+        if !view.settings.is_valid() {
+            return Err(Error::DuplicateId);
+        }
+
+        if view.schedule.is_paused {
+            let slots = Vec::from_iter(shard.products.editable_in(&view.group).map(|(slot, _)| slot));
+            for slot in slots {
+                shard.products.mark_digest_stale_mut(slot).is_sale_paused = true;
+            }
+        }
+        shard.sales.set_view(sale.number, view, &mut shard.digest);
+        Ok(())
+    }
+
+    pub(super) fn restore_cancellation(&mut self, row: Cancellation) -> Result<(), Error> {
+        let sale = self.shard.sales.find(&row.group).ok_or(Error::DanglingReference)?;
+        check_absent(sale.cancellation.as_ref())?;
+        self.shard.sales.set_cancellation(sale.number, row, &mut self.shard.digest);
         Ok(())
     }
 

@@ -21,11 +21,10 @@ use crate::state::orders::payment_provider_events::digest_of_cursor;
 use crate::state::orders::refund::Refund;
 use crate::state::orders::saga::Saga;
 use crate::state::outbox::{Outbox, digest_of_consumer};
-use crate::state::products::cancellations::CancellationRecords;
 use crate::state::products::product::{Product, digest_of_catalog_data};
 use crate::state::products::quotas::Quota;
 use crate::state::products::reports::Report;
-use crate::state::products::sale_settings::{self, Sales};
+use crate::state::products::sales::Sale;
 use crate::state::reservation::Reservation;
 use crate::state::state_hash::{self, DigestSum};
 use crate::types::command::CasRegister;
@@ -62,12 +61,11 @@ pub struct StateSnapshot {
     /// for its list of cluster nodes.
     pub(super) cas_value: CasRegister,
     pub(super) recovery: Recovery,
-    pub(super) sales: Sales,
+    pub(super) sales: SlabSnapshot<Sale>,
     pub(super) quotas: SlabSnapshot<Quota>,
     pub(super) codes: CodesSnapshot,
     pub(super) sign_ins: SlabSnapshot<SignIn>,
     pub(super) sign_ins_revoked_until: UnixMillis,
-    pub(super) cancellations: CancellationRecords,
     pub(super) activity: SlabSnapshot<Activity>,
     pub(super) revocations: Revocations,
     pub(super) staff_tokens: StaffTokens,
@@ -102,12 +100,11 @@ impl Shard {
             provider_event_cursors: self.payment_event_cursors.clone(),
             cas_value: self.cas_register.clone(),
             recovery: self.recovery.clone(),
-            sales: self.sales.clone(),
+            sales: self.sales.snapshot(),
             quotas: self.quotas.snapshot(),
             codes: self.codes.snapshot(),
             sign_ins: self.sign_ins.snapshot(),
             sign_ins_revoked_until: self.sign_ins.revoked_until(),
-            cancellations: Arc::clone(&self.cancellations.records),
             activity: self.activity.snapshot(),
             revocations: self.revocations.clone(),
             staff_tokens: self.staff_tokens.clone(),
@@ -184,7 +181,7 @@ impl StateSnapshot {
         digest.add(state_hash::recovery_digest(&self.recovery));
 
         for sale in self.sales.iter() {
-            digest.add(sale_settings::digest(sale));
+            digest.add(sale.digest());
         }
         for quota in self.quotas.iter() {
             digest.add(quota.digest());
@@ -196,9 +193,6 @@ impl StateSnapshot {
         }
         digest.add(sign_ins::revocation_digest(self.sign_ins_revoked_until));
 
-        for cancellation in self.cancellations.values() {
-            digest.add(cancellation.digest());
-        }
         for entry in self.activity.iter() {
             digest.add(activity::digest(entry));
         }

@@ -38,6 +38,17 @@ pub enum AccessMode {
     Draw(DrawSettings),
 }
 
+impl AccessMode {
+    /// Returns the opening of the queue or draw.
+    pub fn opening_mut(&mut self) -> Option<&mut Option<UnixMillis>> {
+        match self {
+            AccessMode::Open => None,
+            AccessMode::Queue(queue) => Some(&mut queue.opens_at),
+            AccessMode::Draw(draw) => Some(&mut draw.opens_at),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AccessModeKind {
     Open,
@@ -53,7 +64,8 @@ pub struct QueueSettings {
     pub admit_per_minute: Option<u32>,
     /// The time that an admitted buyer has to reserve.
     pub admission_duration: DurationMillis,
-    /// When the queue opens. Buyers who join earlier are put in random order.
+    /// When the queue opens. Buyers who join earlier are put in random order. In a command of rules 8, `None` means
+    /// with the sale, and the Unix epoch means immediately.
     pub opens_at: Option<UnixMillis>,
     /// The maximum number of waiting buyers.
     pub max_waiting: u32,
@@ -74,7 +86,7 @@ pub struct QueuePatch {
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DrawSettings {
-    /// When entries open. `None` means immediately.
+    /// When entries open, as in [`QueueSettings::opens_at`].
     pub opens_at: Option<UnixMillis>,
     pub closes_at: UnixMillis,
     pub beacon_round: BeaconRound,

@@ -36,8 +36,17 @@ pub struct CodeTerms {
     /// Whether an order returns its use once it is refunded in full and all its units are back on sale.
     pub is_reusable_after_refund: OmittedIfDefault<bool>,
     pub skips_queue: bool,
+    pub extension: CodeTermsExtension,
     /// The hidden products that the codes allow to reserve.
     pub unlocks: Vec<ProductId>,
+}
+
+crate::extension! {
+    #[derive(Copy)]
+    pub struct CodeTermsExtension {
+        /// Whether the codes allow to reserve before the opening, without a turn.
+        1 => pub is_trial: bool,
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

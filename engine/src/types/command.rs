@@ -13,11 +13,11 @@ use super::marks::{ClearableReason, PaymentMarks};
 use super::metadata::Metadata;
 use super::money::Money;
 use super::operator::{Activity, CredentialHash, RecordedCommand, StaffToken};
-use super::product::{ProductDetails, SaleTerms};
+use super::product::{InheritedTerms, ProductDetails, SaleTerms};
 use super::quota::SetQuota;
 use super::reservation_edit::{EditReservation, ExtraChargeLine, MetadataPatch};
 use super::saga::{PaymentParams, PaymentTaskReport};
-use super::sale::{CreateSale, DrawClosing, SetSale};
+use super::sale::{CreateSale, DrawClosing, PriceChange, SetSale};
 use super::sign_in::SignInCommand;
 use super::storefront::StorefrontCommand;
 use super::text::{
@@ -40,7 +40,7 @@ pub enum Command {
     PutProduct(Box<PutProduct>),
     /// Refuses reservation requests until the product is resumed.
     PauseProduct(ProductId),
-    /// Accepts reservation requests again.
+    /// Accepts reservation requests again. It also publishes a draft.
     ResumeProduct(ProductId),
     /// Takes a product off sale permanently.
     ArchiveProduct(ProductId),
@@ -241,6 +241,7 @@ pub struct SaveProduct {
     /// The product's id and its sale terms.
     pub put: PutProduct,
     pub details: ProductDetails,
+    pub inherited: InheritedTerms,
     /// Pauses or resumes the product in the same step.
     pub paused: Option<bool>,
 }
@@ -261,8 +262,8 @@ pub enum StatusChange {
     Archive,
 }
 
-/// Pauses, resumes or schedules all products of a product group atomically. Skips products that are archived
-/// or [frozen](super::ProductStatus::Frozen) (stopped after an invariant violation).
+/// Pauses, resumes or schedules a sale, or changes its prices. Skips products that are archived or
+/// [frozen](super::ProductStatus::Frozen) (stopped after an invariant violation).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeGroup {
     pub extension: ChangeGroupExtension,
@@ -274,6 +275,7 @@ crate::extension! {
     pub struct ChangeGroupExtension {
         /// Moves the group's draw too. It opens with the products, unless it already has entries.
         1 => pub draw: Option<Box<DrawClosing>>,
+        2 => pub prices: Option<Box<PriceChange>>,
     }
 }
 
@@ -283,7 +285,7 @@ impl ChangeGroup {
     }
 }
 
-/// The values to set on each product of a group. `None` keeps the product's value.
+/// The values to set on a sale, or before rules 8 on each of its products. `None` keeps the value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct GroupChange {
     pub paused: Option<bool>,

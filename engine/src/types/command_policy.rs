@@ -17,10 +17,12 @@ use super::gate::GateAction;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, SignInId};
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
 use super::operator::StaffRole;
-use super::product::SaleTerms;
+use super::product::{InheritedTerms, SaleTerms};
+use super::sale::SaleSchedule;
 use super::sign_in::SignInCommand;
 use super::storefront::StorefrontCommand;
 use super::text::{AccountName, BuyerId, state_machine_version_for_id};
+use super::time::UnixMillis;
 
 /// How a command is treated by the shard's leader and by the router that forwards and retries requests.
 #[derive(Clone, Copy, Debug, Default)]
@@ -93,6 +95,9 @@ impl Command {
                 Feature::ExactRestocks.version()
             }
             Command::Refund(refund) if refund.lines.is_some() => Feature::LineRefunds.version(),
+            Command::Code(code) if matches!(&code.action, CodeAction::PutSet(_, terms) if terms.extension.is_trial) => {
+                Feature::TrialCodes.version()
+            }
             Command::Code(code) if matches!(&code.action, CodeAction::PutSet(_, terms) if *terms.is_reusable_after_refund) => {
                 Feature::ReusableCodes.version()
             }
@@ -117,15 +122,27 @@ impl Command {
             Command::EditReservation(edit) if !edit.extension.lines.is_empty() => {
                 Feature::CartEdits.version()
             }
+            Command::ChangeGroup(change) if change.extension.prices.is_some() => {
+                Feature::PriceChanges.version()
+            }
             Command::ChangeGroup(change) if change.extension.draw.is_some() => Feature::WholeSales.version(),
             Command::CreateSale(sale) => {
-                let of_products = sale.products.iter().map(|it| it.details.required_state_machine_version());
-                let of_sale =
-                    Feature::WholeSales.version().max(sale.settings.required_state_machine_version());
+                let of_products = sale.products.iter().map(|it| {
+                    it.details
+                        .required_state_machine_version()
+                        .max(it.inherited.required_state_machine_version())
+                });
+                let of_sale = Feature::WholeSales
+                    .version()
+                    .max(sale.settings.required_state_machine_version())
+                    .max(Feature::SaleSchedules.version_if(sale.schedule != SaleSchedule::default()));
                 of_products.fold(of_sale, u16::max)
             }
             Command::EditReservation(edit) if edit.included_tax.is_some() => Feature::IncludedTax.version(),
-            Command::SaveProduct(save) => save.details.required_state_machine_version(),
+            Command::SaveProduct(save) => save
+                .details
+                .required_state_machine_version()
+                .max(save.inherited.required_state_machine_version()),
             Command::SyncLane(sync) => Feature::Lanes
                 .version()
                 .max(sync.shared_state.details.required_state_machine_version())
@@ -370,6 +387,19 @@ impl Command {
                 if let AccessCommand::Gate(_, GateAction::Put { extension, .. }) = &mut **command {
                     extension.skips_default_options = false;
                 }
+                // The request `"opens_at": null` has this value only under rules 8.
+                if let AccessCommand::SetMode { mode, .. } = &mut **command
+                    && let Some(opens_at) = mode.opening_mut()
+                {
+                    opens_at.take_if(|time| *time == UnixMillis::default());
+                }
+            }
+            Command::CreateSale(sale) => {
+                // Only rules 8 have these. The products carry the same values.
+                sale.schedule = SaleSchedule::default();
+                for product in &mut sale.products {
+                    product.inherited = InheritedTerms::default();
+                }
             }
             Command::ChangeGroup(change) => {
                 // The round follows from the draw's delay, which a retry reads again.
@@ -406,7 +436,6 @@ impl Command {
             | Command::Unsubscribe(_)
             | Command::SaveProduct(_)
             | Command::ChangeStatus(_)
-            | Command::CreateSale(_)
             | Command::AbandonPayment(_)
             | Command::SyncOrder(_)
             | Command::PaymentChanged(_)

@@ -205,6 +205,11 @@ features! {
         Clearances,
         /// A new gate limits its leniency, and a draw's winners and runners-up have twelve hours to pay by default.
         SafeDefaults,
+        /// A sale has its own times and pause, which its products, queue and draw follow, as products do its limit.
+        SaleSchedules,
+        Drafts,
+        PriceChanges,
+        TrialCodes,
     }
 }
 

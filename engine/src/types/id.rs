@@ -17,6 +17,12 @@ use super::decode;
 use super::text::ProductId;
 
 impl ProductId {
+    /// Returns the id with the part after its group in lowercase. Groups that differ by case are different sales.
+    pub fn without_case(&self) -> String {
+        let (group, name) = self.split_at(self.group().len());
+        group.to_owned() + &name.to_ascii_lowercase()
+    }
+
     /// Returns the shard that owns this product. It hashes the product's group with 64-bit FNV-1a, drops the
     /// low 16 bits and takes the result modulo `shard_count`. This function and a cluster's shard count must
     /// never change, or stored products would be looked up on the wrong shard.

@@ -55,7 +55,10 @@ pub use idempotency::{
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
 pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError};
-pub use product::{PaymentMode, ProductDetails, ProductFilter, ProductStatus, SaleTerms, Stock};
+pub use product::{
+    InheritedTerms, OwnTerms, PaymentMode, ProductDetails, ProductDetailsExtension, ProductFilter,
+    ProductStatus, SaleTerms, Stock,
+};
 pub use query::{Query, ShardResponse};
 pub use recovery::Recovery;
 pub use refusal::{ConflictingStatus, GroupFeature, InvalidField, LineRefusal, Refusal};

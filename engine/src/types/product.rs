@@ -28,7 +28,8 @@ impl PaymentMode {
     }
 }
 
-/// A product's name and sale terms, set by the merchant.
+/// A product's name and sale terms. In a stored product, the times and `max_per_buyer` are those that apply: the result
+/// of its [`OwnTerms`] and its sale's.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SaleTerms {
     pub name: ProductName,
@@ -48,6 +49,34 @@ pub struct SaleTerms {
     pub payment_mode: PaymentMode,
     /// The number of shards that the stock is split across. Each shard's share is called a lane.
     pub lane_count: u16,
+}
+
+crate::extension! {
+    /// The terms in which a product differs from its sale. Before rules 8, it has only its [`SaleTerms`].
+    #[derive(Copy)]
+    pub struct OwnTerms {
+        1 => pub opens_at: Option<UnixMillis>,
+        2 => pub closes_at: Option<UnixMillis>,
+        3 => pub max_per_buyer: Option<u32>,
+    }
+}
+
+crate::extension! {
+    /// The [`SaleTerms`] of a command that the product takes from its sale instead.
+    #[derive(Copy)]
+    pub struct InheritedTerms {
+        1 => pub opens_at: bool,
+        2 => pub max_per_buyer: bool,
+        3 => pub max_per_buyer_in_group: bool,
+        /// Whether `max_per_buyer` becomes the product's own even if it applies already.
+        4 => pub is_limit_chosen: bool,
+    }
+}
+
+impl InheritedTerms {
+    pub(super) fn required_state_machine_version(self) -> u16 {
+        Feature::SaleSchedules.version_if(self != InheritedTerms::default())
+    }
 }
 
 /// A product's optional catalog data and checkout settings. A product update that omits them keeps the stored
@@ -74,6 +103,7 @@ pub struct ProductDetails {
     pub total_min: OmittedIfDefault<Option<Money>>,
     /// Whether the merchant must set a hold's extra charges, such as shipping, before the hold can be paid.
     pub require_charges: bool,
+    pub extension: ProductDetailsExtension,
     /// Whether buyers can join the product's waitlist. Turning this off does not affect buyers who have
     /// already joined.
     pub has_waitlist: bool,
@@ -82,7 +112,21 @@ pub struct ProductDetails {
     pub offer_duration: Option<DurationMillis>,
 }
 
+crate::extension! {
+    #[derive(Copy)]
+    pub struct ProductDetailsExtension {
+        /// Whether the product is neither on sale nor shown to any buyer.
+        1 => pub is_draft: bool,
+    }
+}
+
 impl ProductDetails {
+    /// Returns whether a buyer without an access code can see the product.
+    #[inline(always)]
+    pub fn is_public(&self) -> bool {
+        !*self.requires_code && !self.extension.is_draft
+    }
+
     pub(super) fn required_state_machine_version(&self) -> u16 {
         Feature::CatalogEdits
             .version()
@@ -90,6 +134,7 @@ impl ProductDetails {
             .max(Feature::AccessCodes.version_if(*self.requires_code))
             .max(Feature::FreeCartLines.version_if(self.total_min.is_some()))
             .max(Feature::ProductPositions.version_if(self.position.is_some()))
+            .max(Feature::Drafts.version_if(self.extension.is_draft))
     }
 }
 
@@ -107,8 +152,8 @@ impl ProductFilter {
     }
 }
 
-/// A product's sale status. If several apply, the first of these wins: archived, frozen, paused, closed,
-/// scheduled, sold out, open.
+/// A product's sale status. If several apply, the first of these wins: archived, frozen, draft, paused,
+/// closed, scheduled, sold out, open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProductStatus {
     /// Before `opens_at`.
@@ -125,6 +170,8 @@ pub enum ProductStatus {
     Closed,
     /// Permanently off sale.
     Archived,
+    /// Not published yet.
+    Draft,
 }
 
 /// A product's stock counters. Invariant: `available + held + sold = total`.

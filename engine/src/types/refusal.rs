@@ -232,6 +232,10 @@ pub enum ConflictingStatus {
     GroupExists,
     /// A refund of the order has failed, and no read of the payment has confirmed that yet.
     RefundFailureUnconfirmed,
+    /// The id of a new product differs from another in its sale only by case.
+    SimilarId,
+    /// A product would become a draft while its sale's draw has undecided entries.
+    DraftInDraw,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -331,4 +335,10 @@ pub enum InvalidField {
     NoPaidLine,
     /// A new sale has 1 to [`NEW_SALE_PRODUCTS_MAX`](super::limits::NEW_SALE_PRODUCTS_MAX) products.
     SaleProducts,
+    /// A product and its sale would leave no time between the later opening and the earlier closing.
+    NeverOnSale { opens_at: UnixMillis, closes_at: UnixMillis },
+    /// A draw's entries would close before its sale opens.
+    DrawBeforeSale { sale_opens_at: UnixMillis, draw_closes_at: UnixMillis },
+    /// A sale would close before its queue opens, or before its draw's entries close.
+    SaleClosesFirst { sale_closes_at: UnixMillis, mode: AccessModeKind, list_time: UnixMillis },
 }

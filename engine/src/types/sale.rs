@@ -8,8 +8,8 @@ use super::access::{AccessMode, BeaconRound};
 use super::feature::Feature;
 use super::limits::{COUNTRIES_MAX, UNIT_PRICE_MAX};
 use super::metadata::Metadata;
-use super::money::Currency;
-use super::product::{ProductDetails, SaleTerms};
+use super::money::{Currency, Money};
+use super::product::{InheritedTerms, ProductDetails, SaleTerms};
 use super::reservation_edit::{ExtraChargeKind, ExtraChargeLine};
 use super::text::{Country, GroupId, ImageUrl, Language, LongText, MessageToBuyers, ProductId, ProductName};
 use super::time::UnixMillis;
@@ -54,6 +54,17 @@ crate::extension! {
     pub struct SaleSettingsExtension {
         /// The most units that a buyer can have of all the group's products, present and future.
         1 => pub max_per_buyer: Option<u32>,
+    }
+}
+
+crate::extension! {
+    /// When a sale's products can be on sale. Their own times and pauses apply too.
+    #[derive(Copy)]
+    pub struct SaleSchedule {
+        /// The Unix epoch if the sale has no opening.
+        1 => pub opens_at: UnixMillis,
+        2 => pub closes_at: Option<UnixMillis>,
+        3 => pub is_paused: bool,
     }
 }
 
@@ -157,6 +168,7 @@ pub struct CreateSale {
     pub group: GroupId,
     pub products: Vec<NewProduct>,
     pub settings: SaleSettings,
+    pub schedule: SaleSchedule,
     pub mode: AccessMode,
 }
 
@@ -166,7 +178,18 @@ pub struct NewProduct {
     pub id: ProductId,
     pub terms: SaleTerms,
     pub details: ProductDetails,
+    pub inherited: InheritedTerms,
     pub is_paused: bool,
+}
+
+/// Gives several products of a sale one price.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PriceChange {
+    pub price: Money,
+    /// The new [`ProductDetails::total_min`], if the price needs one.
+    pub total_min: Option<Money>,
+    /// If it is empty, all products change.
+    pub products: Vec<ProductId>,
 }
 
 /// The new end of a draw that moves with its products.
@@ -179,7 +202,8 @@ pub struct DrawClosing {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SaleView {
     pub group: GroupId,
-    /// The number of changes so far.
+    pub schedule: SaleSchedule,
+    /// The number of changes to the settings so far.
     pub revision: u64,
     pub settings: SaleSettings,
 }
@@ -187,7 +211,12 @@ pub struct SaleView {
 impl SaleView {
     /// Returns the settings of a group before their first change.
     pub fn unset(group: &GroupId) -> SaleView {
-        SaleView { group: group.clone(), revision: 0, settings: SaleSettings::default() }
+        SaleView {
+            group: group.clone(),
+            schedule: SaleSchedule::default(),
+            revision: 0,
+            settings: SaleSettings::default(),
+        }
     }
 }
 

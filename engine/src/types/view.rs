@@ -12,7 +12,7 @@ use super::lane::ProductViewLane;
 use super::marks::{Clearance, OrderMarks};
 use super::metadata::Metadata;
 use super::money::{Money, nearest_share, share};
-use super::product::{ProductDetails, ProductStatus, SaleTerms, Stock};
+use super::product::{OwnTerms, ProductDetails, ProductStatus, SaleTerms, Stock};
 use super::quota::QuotaRoom;
 use super::reservation_edit::ExtraChargeLine;
 use super::sale::Tax;
@@ -39,6 +39,8 @@ pub struct ProductView {
     /// Set if the product is in a quota.
     pub quota_room: OmittedIfDefault<Option<QuotaRoom>>,
     pub stock: Stock,
+    /// Only lane 0 has them.
+    pub own_terms: OwnTerms,
     pub created_at: UnixMillis,
 }
 

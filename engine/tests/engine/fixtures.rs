@@ -89,7 +89,7 @@ pub(crate) fn put_product_with_waitlist(product: &str, terms: SaleTerms) -> Comm
         offer_duration: Some(DurationMillis::from_secs(120)),
         ..ProductDetails::default()
     };
-    Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
+    Command::SaveProduct(Box::new(SaveProduct { put, details, inherited: Default::default(), paused: None }))
 }
 
 pub(crate) fn set_quota(group: &str, name: &str, capacity: u64, products: &[&str]) -> Command {

@@ -366,9 +366,12 @@ fn catalog_commands() -> Vec<Command> {
         ..ProductDetails::default()
     };
     let to_version_2 = |command| match command {
-        Command::PutProduct(put) => {
-            Command::SaveProduct(Box::new(SaveProduct { put: *put, details: details.clone(), paused: None }))
-        }
+        Command::PutProduct(put) => Command::SaveProduct(Box::new(SaveProduct {
+            put: *put,
+            details: details.clone(),
+            inherited: Default::default(),
+            paused: None,
+        })),
         Command::Reserve(reserve) => {
             Command::Reserve(Reserve { metadata: OmittedIfDefault(metadata.clone()), ..reserve })
         }

@@ -229,7 +229,12 @@ fn buyer_edit_limit_survives_a_reload_and_does_not_apply_to_the_shop() {
     let details = ProductDetails { buyer_can_edit: true, ..ProductDetails::default() };
     test_shard.send_expecting_success(
         None,
-        Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })),
+        Command::SaveProduct(Box::new(SaveProduct {
+            put,
+            details,
+            inherited: Default::default(),
+            paused: None,
+        })),
     );
     test_shard.send_expecting_success(None, reserve("alice", 1, 1));
     let edit = |number: u8, is_from_buyer| {

@@ -109,7 +109,12 @@ fn overdue_hold_causes_no_refusal_by_stock_limit_quota_or_code() {
         put_product("limit", sale_terms(9, 1)),
         put_product("quota", sale_terms(9, 9)),
         set_quota("quota", "hall", 1, &["quota"]),
-        Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })),
+        Command::SaveProduct(Box::new(SaveProduct {
+            put,
+            details,
+            inherited: Default::default(),
+            paused: None,
+        })),
         code(CodeAction::PutSet(parse_valid("press"), terms)),
         code(CodeAction::Add(parse_valid("press"), vec![[1; 16]])),
         put_product("empty", sale_terms(0, 9)),

@@ -58,7 +58,12 @@ fn hidden_product_with_code(terms: CodeTerms) -> Vec<Command> {
     let put = PutProduct { product: parse_valid("vip"), terms: sale_terms(9, 9), if_revision: None };
     let details = ProductDetails { requires_code: OmittedIfDefault(true), ..Default::default() };
     vec![
-        Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })),
+        Command::SaveProduct(Box::new(SaveProduct {
+            put,
+            details,
+            inherited: Default::default(),
+            paused: None,
+        })),
         code(CodeAction::PutSet(
             parse_valid("press"),
             CodeTerms { unlocks: vec![parse_valid("vip")], ..terms },

@@ -234,7 +234,12 @@ fn sales_to_archive() -> Vec<Command> {
     let mut commands = vec![
         UPGRADE_STATE_MACHINE_TO_V2,
         Command::Subscribe(parse_valid("shop")),
-        Command::SaveProduct(Box::new(SaveProduct { put: *put, details, paused: None })),
+        Command::SaveProduct(Box::new(SaveProduct {
+            put: *put,
+            details,
+            inherited: Default::default(),
+            paused: None,
+        })),
     ];
     for number in 30..33 {
         let reserve = reserve("card", &format!("buyer-{number}"), number);

@@ -16,6 +16,10 @@ pub struct CodeSetJson {
     pub name: String,
     pub skips_queue: bool,
     pub unlocks: Vec<String>,
+    /// Whether the codes allow to reserve before the sale opens.
+    #[serde(default)]
+    #[schema(required)]
+    pub trial: bool,
     /// The holds and orders that each code allows. Null for no limit.
     #[schema(required, format = Int64)]
     pub max_uses: Option<u32>,
@@ -53,6 +57,7 @@ impl From<&CodeSetView> for CodeSetJson {
         CodeSetJson {
             name: set.name.to_string(),
             skips_queue: terms.skips_queue,
+            trial: terms.extension.is_trial,
             unlocks: terms.unlocks.iter().map(|id| id.to_string()).collect(),
             max_uses: terms.max_uses,
             valid_from: terms.valid_from.map(time_text),
@@ -82,6 +87,10 @@ pub struct CodeJson {
     #[schema(required)]
     pub set: Option<String>,
     pub skips_queue: bool,
+    /// Whether the code allows to reserve before the sale opens.
+    #[serde(default)]
+    #[schema(required)]
+    pub trial: bool,
     /// Null for no limit.
     #[schema(required, format = Int64)]
     pub uses_left: Option<u32>,
@@ -107,6 +116,7 @@ impl CodeJson {
             problem: code.problem.map(Word::from),
             set: shows_set.then(|| code.set.name.to_string()),
             skips_queue: terms.skips_queue,
+            trial: terms.extension.is_trial,
             uses_left: terms.max_uses.map(|max| max.saturating_sub(code.use_count)),
             valid_from: terms.valid_from.map(time_text),
             valid_until: terms.valid_until.map(time_text),

@@ -15,7 +15,7 @@ use crate::{SaleState, SaleTotalsJson, SetupWarning, Word, schemas};
 pub struct SaleJson {
     #[schema(schema_with = schemas::product_group_id)]
     pub group: String,
-    /// The number of changes so far.
+    /// The number of changes to the settings so far.
     pub revision: u64,
     /// After a change, the rates of single countries that `EU` has replaced. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -28,6 +28,9 @@ pub struct SaleJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = schemas::enum_of::<SaleState>)]
     pub state: Option<Word<SaleState>>,
+    /// With `state`, whether a pause keeps the sale from selling. A draw then still takes entries. Omitted if false.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub paused: bool,
     /// With `state`, when the first buyers can reserve or enter the draw. Omitted if they always could.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = schemas::time)]
@@ -104,7 +107,7 @@ pub struct PickupJson {
 }
 
 impl From<&SaleView> for SaleJson {
-    fn from(SaleView { group, revision, settings }: &SaleView) -> SaleJson {
+    fn from(SaleView { group, revision, settings, schedule: _ }: &SaleView) -> SaleJson {
         let rates = settings.rates.as_ref();
         let pickup = rates.and_then(|rates| rates.pickup.as_ref());
         SaleJson {
@@ -113,6 +116,7 @@ impl From<&SaleView> for SaleJson {
             warnings: Vec::new(),
             page_url: None,
             state: None,
+            paused: false,
             opens_at: None,
             closes_at: None,
             totals: None,

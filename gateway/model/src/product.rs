@@ -22,11 +22,14 @@ pub struct ProductJson {
     #[serde(default)]
     #[schema(required)]
     pub stock: u64,
+    /// The product's own limit, or else its sale's, or else 1.
     pub max_per_buyer: u32,
     pub max_per_buyer_in_group: Option<u32>,
     pub hold_seconds: u64,
+    /// The later of the product's own opening and its sale's. With `requires_code`, its own can be earlier.
     #[schema(schema_with = schemas::time_or_null)]
     pub opens_at: Option<String>,
+    /// The earlier of the product's own closing and its sale's.
     #[schema(schema_with = schemas::time_or_null)]
     pub closes_at: Option<String>,
     /// The way that payment is collected.
@@ -77,13 +80,17 @@ pub struct ProductJson {
     #[serde(default)]
     #[schema(required)]
     pub requires_code: bool,
+    /// Whether the product is neither on sale nor shown to any buyer.
+    #[serde(default)]
+    #[schema(required)]
+    pub draft: bool,
 }
 
 fn one_lane() -> u16 {
     1
 }
 
-/// The result of a change to all products of a product group.
+/// The result of a change to a whole sale.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = GroupChange)]
 pub struct ProductGroupChangeJson {
@@ -128,6 +135,7 @@ impl ProductJson {
             status,
             quota_room: _,
             stock: _,
+            own_terms: _,
             created_at,
         } = product;
         let &SaleTerms {
@@ -155,6 +163,7 @@ impl ProductJson {
             has_waitlist,
             offer_duration,
             total_min: _,
+            extension,
         } = **details;
 
         ProductJson {
@@ -185,6 +194,7 @@ impl ProductJson {
             article: article.as_deref().map(String::from),
             position: *position,
             requires_code: *requires_code,
+            draft: extension.is_draft,
         }
     }
 }

@@ -61,6 +61,7 @@ impl SalePageProductJson {
             status: _,
             quota_room: _,
             stock: _,
+            own_terms: _,
             created_at: _,
         } = product;
         let &SaleTerms {
@@ -88,6 +89,7 @@ impl SalePageProductJson {
             has_waitlist,
             offer_duration,
             total_min: _,
+            extension: _,
         } = **details;
 
         SalePageProductJson {

@@ -70,6 +70,8 @@ api_enum!(ScheduleWarning {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SaleOutlook {
     pub state: SaleState,
+    /// A draw's `state` does not show this.
+    pub is_paused: bool,
     pub opens_at: Option<UnixMillis>,
     pub closes_at: Option<UnixMillis>,
 }
@@ -81,6 +83,7 @@ pub struct OutlookBuilder {
     /// Hidden products decide only if no public one is left, so that a presale does not announce the sale as open.
     hidden: Option<ProductSpan>,
     ended: Option<ProductSpan>,
+    drafts: Option<ProductSpan>,
 }
 
 /// What several products have in common.
@@ -105,7 +108,7 @@ impl OutlookBuilder {
             _ if has_ended(product, now) => SaleState::Ended,
             ProductStatus::Open => SaleState::OnSale,
             ProductStatus::Scheduled => SaleState::Scheduled,
-            ProductStatus::Paused | ProductStatus::Frozen => SaleState::Paused,
+            ProductStatus::Paused | ProductStatus::Frozen | ProductStatus::Draft => SaleState::Paused,
             ProductStatus::SoldOut => SaleState::SoldOut,
             ProductStatus::Closed | ProductStatus::Archived => SaleState::Ended,
         };
@@ -118,6 +121,7 @@ impl OutlookBuilder {
 
         let span = match state {
             SaleState::Ended => &mut self.ended,
+            _ if product.status == ProductStatus::Draft => &mut self.drafts,
             _ if *product.details.requires_code => &mut self.hidden,
             _ => &mut self.public,
         };
@@ -126,11 +130,21 @@ impl OutlookBuilder {
 
     /// `access` is `None` for a group without a queue or draw.
     pub fn finish(&self, access: Option<&AccessView>, now: UnixMillis) -> SaleOutlook {
-        let Some(span) = self.public.or(self.hidden).or(self.ended) else {
-            return SaleOutlook { state: SaleState::Ended, opens_at: None, closes_at: None };
+        let Some(span) = self.public.or(self.hidden).or(self.ended).or(self.drafts) else {
+            return SaleOutlook {
+                state: SaleState::Ended,
+                is_paused: false,
+                opens_at: None,
+                closes_at: None,
+            };
         };
         let opens_at = Some(span.opens_at).filter(|&time| time != UnixMillis::default());
-        let outlook = SaleOutlook { state: span.state, opens_at, closes_at: span.closes_at };
+        let outlook = SaleOutlook {
+            state: span.state,
+            is_paused: span.state == SaleState::Paused,
+            opens_at,
+            closes_at: span.closes_at,
+        };
         let Some(access) = access.filter(|_| span.state != SaleState::Ended) else { return outlook };
 
         // A draw takes entries and picks winners whatever the status of its products is.
@@ -148,6 +162,7 @@ impl OutlookBuilder {
                 state,
                 opens_at: draw.settings.opens_at,
                 closes_at: Some(draw.settings.closes_at),
+                ..outlook
             };
         }
 
@@ -185,6 +200,9 @@ pub struct SaleSummaryJson {
     pub mode: Word<AccessModeKind>,
     #[schema(schema_with = schemas::enum_of::<SaleState>)]
     pub state: Word<SaleState>,
+    /// As in the group.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub paused: bool,
     /// When the group's oldest product was created.
     #[schema(schema_with = schemas::time)]
     pub created_at: String,
@@ -199,7 +217,7 @@ pub struct SaleSummaryJson {
     pub totals: SaleTotalsJson,
 }
 
-/// The sums over a group's products, including archived ones.
+/// The sums over a group's products. They leave out the available units that the sale no longer offers, or not yet.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = GroupTotals)]
 pub struct SaleTotalsJson {

@@ -105,6 +105,7 @@ api_enum!(ProductStatus {
     Frozen => "frozen",
     Closed => "closed",
     Archived => "archived",
+    Draft => "draft",
 });
 
 #[derive(Clone, Copy, Debug)]

@@ -5,8 +5,8 @@ use api_model::{CodeChangeJson, CodeJson, CodeSetJson, CodeSetListJson};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::OmittedIfDefault;
-use engine::access_code::CodeTerms;
 use engine::access_code::{CodeAction, CodeChange, CodeCommand, CodeHash, CodeProblem};
+use engine::access_code::{CodeTerms, CodeTermsExtension};
 use engine::{CodeSetName, Command, GroupId, ProductId, ProductStatus, Query, ShardResponse};
 
 use crate::groups::changes::{explain_group_not_found, submit_group_command};
@@ -153,8 +153,13 @@ async fn check_code(
     };
     let unlocked = code.set.terms.unlocks.iter().filter(|_| code.problem != Some(CodeProblem::Revoked));
     let products = unlocked.filter_map(|id| context.backend.shard_client.cached_product(id));
-    let products: Vec<_> =
-        products.filter(|it| *it.details.requires_code && it.status != ProductStatus::Archived).collect();
+    let products: Vec<_> = products
+        .filter(|it| {
+            *it.details.requires_code
+                && !it.details.extension.is_draft
+                && it.status != ProductStatus::Archived
+        })
+        .collect();
     let photos = GroupPhotos::new(&context, product.group());
     let code = CodeJson::new(&code, &products, has_api_token, |product| photos.product_json(product));
     Ok(json_response(StatusCode::OK, &code))
@@ -168,9 +173,9 @@ fn to_terms(body: Valid<CodeSetBody>, group: &GroupId) -> Result<CodeTerms, Prob
     let valid_until = body.valid_until.flatten();
     CodeSetBody::check_field("valid_until", valid_until.is_none() || valid_until > valid_from)?;
 
-    if !body.skips_queue && unlocks.is_empty() {
+    if !body.skips_queue && !body.trial && unlocks.is_empty() {
         return Err(Problem::invalid_request(
-            "the codes would do nothing; set `skips_queue`, `unlocks` or both",
+            "the codes would do nothing; set `skips_queue`, `unlocks` or `trial`",
         ));
     }
 
@@ -180,6 +185,7 @@ fn to_terms(body: Valid<CodeSetBody>, group: &GroupId) -> Result<CodeTerms, Prob
         valid_until,
         is_reusable_after_refund: OmittedIfDefault(body.reusable_after_refund),
         skips_queue: body.skips_queue,
+        extension: CodeTermsExtension { is_trial: body.trial },
         unlocks,
     })
 }

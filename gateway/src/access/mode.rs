@@ -8,7 +8,9 @@ use axum::response::Response;
 use engine::access::QueuePatch;
 use engine::access::{AccessCommand, AccessListName, AccessModeKind, AccessView, QueueView};
 use engine::limits::{DRAW_OFFER_DURATION, PRODUCTS_PER_SHARD};
-use engine::{BuyerId, Command, GroupId, ProductFilter, ProductId, Query, ShardResponse};
+use engine::{
+    BuyerId, Command, Feature, GroupId, ProductFilter, ProductId, Query, ShardResponse, UnixMillis,
+};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::entries;
@@ -89,7 +91,11 @@ async fn set_access_mode(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let body = request.parse_unchecked_body::<AccessModeBody>().await?;
-    let (mode, force) = to_mode(body, &*request.unchecked_context().backend.access)?;
+    let context = request.unchecked_context();
+    let (mut mode, force) = to_mode(body, &*context.backend.access)?;
+    if !context.has(Feature::SaleSchedules, context.shard_of(&ProductId::from(&group))) {
+        mode.opening_mut().and_then(|opens_at| opens_at.take_if(|time| *time == UnixMillis::default()));
+    }
     submit_access_command(
         &group,
         request,

@@ -10,14 +10,17 @@ use crate::backend_api::AccessBackend;
 use crate::http::identity::{Authenticator, NamedBuyer};
 use crate::http::problem::Problem;
 
-/// Returns the mode and the `force` flag, which allows the change to discard waiting buyers.
+/// Returns the mode and the `force` flag, which allows the change to discard waiting buyers. A null `opens_at` becomes
+/// the Unix epoch.
 pub(crate) fn to_mode(
     body: AccessModeBody,
     access_backend: &dyn AccessBackend,
 ) -> Result<(AccessMode, bool), Problem> {
     // A setting of another mode is named first, because correcting its value would not help.
     let kind = body.mode.known().ok_or_else(|| AccessModeBody::invalid_field("mode"))?;
-    if let Some(name) = body.to_json().keys().find(|name| !applies_to(name, kind)) {
+    if let Some((name, _)) =
+        body.to_json().iter().find(|(name, value)| !value.is_null() && !applies_to(name, kind))
+    {
         return Err(Problem::invalid_request(format!(
             "`{name}` does not apply to the mode \"{}\"; remove it, or change `mode`",
             kind.api_name()
@@ -25,19 +28,20 @@ pub(crate) fn to_mode(
     }
 
     let body = body.check()?;
+    let opens_at = body.opens_at.map(Option::unwrap_or_default);
     let mode = match body.mode {
         AccessModeKind::Open => AccessMode::Open,
         AccessModeKind::Queue => AccessMode::Queue(QueueSettings {
             max_active: body.max_active.ok_or_else(|| AccessModeBody::invalid_field("max_active"))?,
             admit_per_minute: body.admit_per_minute,
             admission_duration: body.admission_seconds,
-            opens_at: body.opens_at,
+            opens_at,
             max_waiting: body.max_waiting,
             paused: body.paused,
             message: body.message,
         }),
         AccessModeKind::Draw => {
-            let closes_at = body.closes_at.filter(|_| body.opens_at < body.closes_at);
+            let closes_at = body.closes_at.filter(|_| opens_at < body.closes_at);
             let closes_at = closes_at.ok_or_else(|| AccessModeBody::invalid_field("closes_at"))?;
 
             let delay = body.draw_delay_seconds;
@@ -48,7 +52,7 @@ pub(crate) fn to_mode(
             )?;
 
             AccessMode::Draw(DrawSettings {
-                opens_at: body.opens_at,
+                opens_at,
                 closes_at,
                 beacon_round: access_backend.next_beacon_round(closes_at.after(delay)),
                 extension: DrawSettingsExtension { one_entry_per_mailbox: body.one_entry_per_mailbox },

@@ -109,8 +109,10 @@ pub struct ProductGroupTotals {
     pub sales: SalesStats,
     /// The most lanes of any product.
     pub lane_count: u16,
-    /// The part of `stock.available` that belongs to archived products.
-    pub archived_units: u64,
+    /// The part of `stock.available` that belongs to archived products and drafts.
+    pub unoffered_units: u64,
+    /// The part that belongs to other products that have closed.
+    pub closed_units: u64,
     pub unended: UnendedProducts,
 }
 
@@ -125,13 +127,14 @@ pub struct UnendedProducts {
 }
 
 /// The status of a product group is the first status in this list that any of its products has.
-const STATUS_PRECEDENCE: [ProductStatus; 7] = [
+const STATUS_PRECEDENCE: [ProductStatus; 8] = [
     ProductStatus::Open,
     ProductStatus::Paused,
     ProductStatus::Frozen,
     ProductStatus::SoldOut,
     ProductStatus::Scheduled,
     ProductStatus::Closed,
+    ProductStatus::Draft,
     ProductStatus::Archived,
 ];
 
@@ -164,7 +167,8 @@ impl ProductGroupTotals {
             units_over_quota: None,
             sales: SalesStats::default(),
             lane_count: 1,
-            archived_units: 0,
+            unoffered_units: 0,
+            closed_units: 0,
             unended: UnendedProducts::default(),
         }
     }
@@ -180,8 +184,10 @@ impl ProductGroupTotals {
         self.outlook.add(product, now);
 
         add_stock(&mut self.stock, product.stock);
-        if product.status == ProductStatus::Archived {
-            self.archived_units = self.archived_units.saturating_add(product.stock.available);
+        if matches!(product.status, ProductStatus::Archived | ProductStatus::Draft) {
+            self.unoffered_units = self.unoffered_units.saturating_add(product.stock.available);
+        } else if has_ended(product, now) {
+            self.closed_units = self.closed_units.saturating_add(product.stock.available);
         }
         if product.quota_room.is_some() {
             self.units_over_quota = Some(0);
@@ -190,7 +196,7 @@ impl ProductGroupTotals {
             self.sales.add(sales);
         }
 
-        if !has_ended(product, now) {
+        if !has_ended(product, now) && product.status != ProductStatus::Draft {
             let terms = &product.terms;
             let counts = &mut self.unended;
             counts.all += 1;

@@ -151,7 +151,7 @@ async fn read_stock(context: &HandlerContext, gate: &LocalGate) -> Option<GateSt
     // out, so that it does not fall when one closes.
     let version = products.iter().map(|product| product.stock.version).reduce(u64::saturating_add)?;
     products.retain(|it| {
-        !*it.details.requires_code && !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived)
+        it.details.is_public() && !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived)
     });
 
     let on_sale = |product: &ProductView| {

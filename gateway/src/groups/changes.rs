@@ -1,25 +1,27 @@
-//! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
-//! part of its id before the first dot.
+//! Routes that pause, resume or schedule a sale, or change its prices.
 
 use std::time::Instant;
 
-use api_model::request::{Body, PUBLIC_DRAW_DELAY_SECONDS_MIN, ScheduleBody};
+use api_model::request::{Body, PUBLIC_DRAW_DELAY_SECONDS_MIN, PricesBody, ScheduleBody};
 use api_model::{AccessModeJson, ProductGroupChangeJson, ScheduleWarning, time_text};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::access::{AccessConflict, AccessView, DrawPhase};
 use engine::command::{ChangeGroup, GroupChange};
-use engine::sale::DrawClosing;
+use engine::sale::{DrawClosing, PriceChange};
 use engine::view::GroupSummary;
 use engine::{
-    Command, ConflictingStatus, DurationMillis, GroupId, InvalidField, ProductId, Refusal,
-    ScopedIdempotencyKey, ShardResponse, UnixMillis,
+    Command, ConflictingStatus, DurationMillis, GroupId, InvalidField, Money, ProductId, ProductStatus,
+    Refusal, SaleTerms, ScopedIdempotencyKey, ShardResponse, UnixMillis,
 };
 
+use super::quotas::{LIST_BODY_BYTES_MAX, check_group_products, name_missing_product};
+use super::settings::read_settings;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::etag_precondition::Precondition;
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, post};
+use crate::handler::price_limits;
 use crate::handler::responses::{self, json_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::idempotency::IdempotencyKey;
@@ -44,12 +46,17 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, |group, request| set_paused(group, request, false));
     group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
         .description(
-            "An unopened queue that had the same opening time moves to a future one too, but not earlier if \
-             the group has a presale. A draw moves only with `draw_closes_at`, and only until its entries close.",
+            "A product's own times still apply within the sale's. A queue or a draw that opens with the sale moves \
+             with it. A draw's closing moves only with `draw_closes_at`, and only until its entries close.",
         )
         .request_body::<ScheduleBody>()
         .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
         .register(table, RouteCategory::Operator, schedule_group);
+    group_operation("/v1/groups/{group}/prices", "change_prices", "Change a group's prices")
+        .description("Existing holds and orders keep their prices.")
+        .request_body::<PricesBody>()
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, change_prices);
 }
 
 async fn set_paused(
@@ -59,7 +66,13 @@ async fn set_paused(
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
     let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
-    submit_group_change(group, request, if paused { "pause" } else { "resume" }, change, None).await
+    submit_group_change(
+        ChangeGroup::new(group, change),
+        request,
+        if paused { "pause" } else { "resume" },
+        None,
+    )
+    .await
 }
 
 async fn schedule_group(
@@ -78,16 +91,41 @@ async fn schedule_group(
 
     let opens_at = body.opens_at.map(Option::unwrap_or_default);
     let change = GroupChange { paused: None, opens_at, closes_at: body.closes_at };
-    submit_group_change(group, request, "schedule", change, body.draw_closes_at).await
+    submit_group_change(ChangeGroup::new(group, change), request, "schedule", body.draw_closes_at).await
+}
+
+async fn change_prices(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    request.raise_body_limit(LIST_BODY_BYTES_MAX);
+    let body = request.parse_body::<PricesBody>().await?;
+    let ids = body.products.unwrap_or_default();
+    check_group_products(&group, &ids, |index| format!("products[{index}]"))?;
+    let context = request.authorize()?;
+
+    let price = Money { amount: body.price.amount, currency: body.price.currency };
+    let allows_carts = read_settings(&context, &group, request.deadline).await?.settings.allows_carts;
+    context.catch_up_shards(vec![context.shard_of(&ProductId::from(&group))], request.deadline).await?;
+    let mut total_min = None;
+    for product in context.cached_products_of(&group) {
+        if product.status != ProductStatus::Archived && (ids.is_empty() || ids.contains(&product.id)) {
+            let terms = SaleTerms { price, ..product.terms.clone() };
+            let checked =
+                price_limits::check_chargeable(&*context.backend.payment_provider, &terms, allows_carts);
+            total_min = total_min.or(checked?);
+        }
+    }
+
+    let mut command = ChangeGroup::new(group, GroupChange::default());
+    command.extension.prices = Some(Box::new(PriceChange { price, total_min, products: ids.clone() }));
+    submit_group_change(command, request, "prices", None).await.map_err(|it| name_missing_product(&ids, it))
 }
 
 async fn submit_group_change(
-    group: GroupId,
+    mut command: ChangeGroup,
     request: ApiRequest,
     action: &str,
-    change: GroupChange,
     draw_closes_at: Option<UnixMillis>,
 ) -> Result<Response, Problem> {
+    let ChangeGroup { group, change, .. } = command.clone();
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     reject_preconditions(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
@@ -95,15 +133,14 @@ async fn submit_group_change(
         .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
 
     let shard = context.shard_of(&ProductId::from(&group));
-    let mut command = ChangeGroup::new(group.clone(), change);
     if let Some(closes_at) = draw_closes_at {
         command.extension.draw =
             Some(Box::new(draw_closing(&context, &group, closes_at, request.deadline).await?));
     }
 
     let command = Command::ChangeGroup(command);
-    let output =
-        context.submit_explaining(shard, command, scoped_key, request.deadline, explain_refusal).await?;
+    let explain = |refusal| explain_refusal(refusal, draw_closes_at.is_some());
+    let output = context.submit_explaining(shard, command, scoped_key, request.deadline, explain).await?;
     let ShardResponse::Group(GroupSummary { product_count, has_lanes, changed_count, skipped_count }) =
         output.response
     else {
@@ -118,7 +155,7 @@ async fn submit_group_change(
     let warnings = if let Some(opens_at) = change.opens_at
         && let Ok(access) = context.access_from_leader(&group, request.deadline).await
     {
-        schedule_warnings(&access, opens_at, draw_closes_at.is_some())
+        schedule_warnings(&access, opens_at)
     } else {
         Vec::new()
     };
@@ -155,11 +192,7 @@ async fn draw_closing(
     })
 }
 
-fn schedule_warnings(
-    access: &AccessView,
-    opens_at: UnixMillis,
-    has_moved_draw: bool,
-) -> Vec<(ScheduleWarning, String)> {
+fn schedule_warnings(access: &AccessView, opens_at: UnixMillis) -> Vec<(ScheduleWarning, String)> {
     let now = time::now();
     let mut warnings = Vec::from_iter(
         AccessModeJson::new(access, None).schedule_warning(&time_text(opens_at), &time_text(now)),
@@ -170,8 +203,11 @@ fn schedule_warnings(
         let text = "presale admissions keep their deadline; admit the buyers again to extend it";
         warnings.push((ScheduleWarning::AdmissionsNotExtended, text.to_owned()));
     }
-    let has_open_entries = access.draw.as_ref().is_some_and(|draw| draw.progress.phase == DrawPhase::Open);
-    if has_moved_draw && has_open_entries && opens_at > now {
+    let has_open_entries = access
+        .draw
+        .as_ref()
+        .is_some_and(|draw| draw.progress.phase == DrawPhase::Open && draw.entry_count > 0);
+    if has_open_entries && opens_at > now {
         let text = "the draw already has entries, so it keeps them and stays open until it closes";
         warnings.push((ScheduleWarning::DrawStaysOpen, text.to_owned()));
     }
@@ -220,18 +256,18 @@ pub(crate) fn group_command_key(
     IdempotencyKey::scoped_from_optional_header(headers, principal, format_args!("{action} {group}"))
 }
 
-fn explain_refusal(refusal: Refusal) -> Problem {
+fn explain_refusal(refusal: Refusal, moves_draw: bool) -> Problem {
     let detail = match &refusal {
         Refusal::Invalid(InvalidField::Access(_)) => {
             return ScheduleBody::invalid_field("draw_closes_at").into();
         }
-        Refusal::Invalid(_) => {
-            "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or null"
+        Refusal::Invalid(InvalidField::ClosesAt) => {
+            "the sale would close before it opens; send a `closes_at` after `opens_at`, or null"
         }
         Refusal::Conflict(ConflictingStatus::Access(AccessConflict::Mode(_))) => {
             "this group is not sold by a draw; leave out `draw_closes_at`"
         }
-        Refusal::Conflict(ConflictingStatus::Access(AccessConflict::DrawPhase(_))) => {
+        Refusal::Conflict(ConflictingStatus::Access(AccessConflict::DrawPhase(_))) if moves_draw => {
             "the draw cannot move, because its entries have closed and are committed to a round of the beacon; moving \
              it would allow a second try for another result. Leave out `draw_closes_at` to move only the products"
         }

@@ -1,16 +1,13 @@
 //! Routes that read and change the settings of a group's sale.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use api_model::SaleJson;
-use api_model::request::SalePatch;
+use api_model::request::{ChargeFault, SalePatch, check_charges};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::limits::PRODUCTS_PER_SHARD;
-use engine::sale::{SaleView, SetSale};
-use engine::view::ProductView;
-use engine::{Command, Currency, GroupId, ProductFilter, ProductId, ProductStatus, Query};
+use engine::sale::{SaleSettings, SaleView, SetSale};
+use engine::{Command, Currency, Feature, GroupId, PaymentMode, ProductId, ProductStatus, Query, SaleTerms};
 
 use super::changes::{explain_group_not_found, reject_preconditions};
 use super::settings_body::{self, SaleContext};
@@ -79,6 +76,9 @@ async fn update_settings(
         let SaleView { revision, settings, .. } = sale;
         let currency = currency_of(&context, &group)?;
         let settings = settings_body::apply(patch.clone(), settings, &SaleContext::new(&context, currency))?;
+        if settings.extension.max_per_buyer > old.max_per_buyer {
+            check_limit_is_chargeable(&context, &group, &settings)?;
+        }
 
         let command =
             Command::SetSale(Box::new(SetSale { group: group.clone(), settings, if_revision: revision }));
@@ -87,7 +87,11 @@ async fn update_settings(
             result => {
                 let mut new = settings_json(&context, &expect_sale(result?.response)?);
                 new.warnings = settings_body::warnings(&patch, &old, &new);
-                new.warnings.extend(lower_limits_warning(&context, &group, patch.max_per_buyer.flatten()));
+                if let Some(limit) = patch.max_per_buyer.flatten()
+                    && context.catch_up_shards(vec![shard], deadline).await.is_ok()
+                {
+                    new.warnings.extend(lower_limits_warning(&context, &group, limit));
+                }
                 return Ok(json_response(StatusCode::OK, &new));
             }
         }
@@ -96,10 +100,38 @@ async fn update_settings(
     Err(Problem::new(ErrorCode::Conflict, "other requests keep changing these settings; repeat the request"))
 }
 
-/// A product's own limit is often the sale's old one, which would silently hold back a higher one.
-fn lower_limits_warning(context: &HandlerContext, group: &GroupId, limit: Option<u32>) -> Option<String> {
-    let limit = limit?;
-    let products = cached_products(context, group);
+/// Checks the products that would take the sale's limit, as a change of their own limit would.
+fn check_limit_is_chargeable(
+    context: &HandlerContext,
+    group: &GroupId,
+    settings: &SaleSettings,
+) -> Result<(), Problem> {
+    if !context.has(Feature::SaleSchedules, context.shard_of(&ProductId::from(group))) {
+        return Ok(());
+    }
+    let max_per_buyer = settings.extension.max_per_buyer.unwrap_or(1);
+    for product in context.cached_products_of(group) {
+        let terms = SaleTerms { max_per_buyer, ..product.terms.clone() };
+        let provider = context.backend.payment_provider.amount_limits(terms.price.currency);
+        if let Some(limits) = provider.filter(|_| terms.payment_mode == PaymentMode::Provider)
+            && product.status != ProductStatus::Archived
+            && product.own_terms.max_per_buyer.is_none()
+            && let Err(ChargeFault::BuyerLimit { chargeable_units }) = check_charges(&terms, limits, true)
+        {
+            let expected = format!(
+                "at most {chargeable_units}, because the payment provider cannot charge for more of {}; or give that \
+                 product its own limit first",
+                product.id
+            );
+            return Err(Problem::invalid_field("max_per_buyer", &expected));
+        }
+    }
+    Ok(())
+}
+
+/// A product's own limit would silently hold back a higher one.
+fn lower_limits_warning(context: &HandlerContext, group: &GroupId, limit: u32) -> Option<String> {
+    let products = context.cached_products_of(group);
     let mut lower =
         products.iter().filter(|it| it.status != ProductStatus::Archived && it.terms.max_per_buyer < limit);
     let first = lower.next()?;
@@ -109,7 +141,7 @@ fn lower_limits_warning(context: &HandlerContext, group: &GroupId, limit: Option
         count => format!(" and of {count} more"),
     };
     Some(format!(
-        "the own `max_per_buyer` of {}{others} is below {limit}, and applies too; raise it if one buyer may have {limit} \
+        "the own `max_per_buyer` of {}{others} is below {limit}, and applies too; clear it if one buyer may have {limit} \
          of the same product",
         first.id
     ))
@@ -121,7 +153,7 @@ pub(crate) fn settings_json(context: &HandlerContext, sale: &SaleView) -> SaleJs
     SaleJson { page_url, ..sale.into() }
 }
 
-async fn read_settings(
+pub(super) async fn read_settings(
     context: &HandlerContext,
     group: &GroupId,
     deadline: Instant,
@@ -134,12 +166,7 @@ async fn read_settings(
 
 /// Returns the currency of one of the group's products. The shard checks that the others agree.
 fn currency_of(context: &HandlerContext, group: &GroupId) -> Result<Currency, Problem> {
-    let products = cached_products(context, group);
+    let products = context.cached_products_of(group);
     let product = products.iter().min_by_key(|product| product.status == ProductStatus::Archived);
     Ok(product.ok_or(SubmitError::Unavailable)?.terms.price.currency)
-}
-
-fn cached_products(context: &HandlerContext, group: &GroupId) -> Vec<Arc<ProductView>> {
-    let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-    context.backend.shard_client.cached_products(&filter, None, PRODUCTS_PER_SHARD)
 }

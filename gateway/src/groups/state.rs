@@ -73,8 +73,9 @@ pub(super) async fn read_totals(
 }
 
 pub(super) fn add_state(context: &HandlerContext, sale: &mut SaleJson, totals: &ProductGroupTotals) {
-    let SaleOutlook { state, opens_at, closes_at } = outlook(totals);
+    let SaleOutlook { state, is_paused, opens_at, closes_at } = outlook(totals);
     sale.state = Some(state.into());
+    sale.paused = is_paused;
     sale.opens_at = opens_at.map(time_text);
     sale.closes_at = closes_at.map(time_text);
     sale.totals = Some(totals_json(totals));
@@ -117,14 +118,19 @@ fn outlook(totals: &ProductGroupTotals) -> SaleOutlook {
 }
 
 fn totals_json(totals: &ProductGroupTotals) -> SaleTotalsJson {
+    // Once the whole sale has ended, its available units are what is left over.
+    let left_out = totals.unoffered_units + if totals.unended.all > 0 { totals.closed_units } else { 0 };
     let mut stock = totals.stock;
-    stock.total = stock.total.saturating_sub(totals.archived_units);
-    stock.available = stock.available.saturating_sub(totals.archived_units);
+    stock.total = stock.total.saturating_sub(left_out);
+    stock.available = stock.available.saturating_sub(left_out);
 
     SaleTotalsJson {
         products: totals.product_count,
         paused_products: totals.unended.paused,
-        stock: StockTotalsJson::new(stock, totals.units_over_quota),
+        stock: StockTotalsJson::new(
+            stock,
+            totals.units_over_quota.map(|units| units.saturating_sub(left_out)),
+        ),
         revenue: totals.sales.revenues().iter().map(CurrencyRevenueJson::from).collect(),
     }
 }
@@ -211,12 +217,13 @@ fn select_page(
 }
 
 fn summary_json(totals: &ProductGroupTotals) -> SaleSummaryJson {
-    let SaleOutlook { state, opens_at, closes_at } = outlook(totals);
+    let SaleOutlook { state, is_paused, opens_at, closes_at } = outlook(totals);
     SaleSummaryJson {
         group: totals.group.to_string(),
         title: title_of(totals).to_owned(),
         mode: totals.access_mode().into(),
         state: state.into(),
+        paused: is_paused,
         created_at: time_text(totals.created_at),
         opens_at: opens_at.map(time_text),
         closes_at: closes_at.map(time_text),

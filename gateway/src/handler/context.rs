@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
+use engine::view::ProductView;
 use engine::{
-    Command, Feature, KeyForCommand, KeyedAttempt, Language, ProductFilter, ProductId, Query, Refusal,
-    ScopedIdempotencyKey, ShardId, ShardResponse,
+    Command, Feature, GroupId, KeyForCommand, KeyedAttempt, Language, ProductFilter, ProductId, Query,
+    Refusal, ScopedIdempotencyKey, ShardId, ShardResponse,
 };
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, try_join_all};
@@ -125,6 +126,12 @@ impl HandlerContext {
 
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
         product.shard(self.backend.shard_client.shard_count())
+    }
+
+    /// Returns the products of a group from this node's cache, which can be about a second out of date.
+    pub(crate) fn cached_products_of(&self, group: &GroupId) -> Vec<Arc<ProductView>> {
+        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+        self.backend.shard_client.cached_products(&filter, None, usize::MAX)
     }
 
     pub(crate) fn has(&self, feature: Feature, shard: ShardId) -> bool {

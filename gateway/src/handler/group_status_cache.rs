@@ -204,8 +204,7 @@ impl HandlerContext {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let products = self.backend.shard_client.cached_products(&filter, None, COUNTED_PRODUCTS_MAX);
         let on_sale = products.iter().filter(|it| {
-            !*it.details.requires_code
-                && !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived)
+            it.details.is_public() && !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived)
         });
         let units = on_sale.map(|product| product.room().unsold).fold(0, u64::saturating_add);
         let is_complete = (1..COUNTED_PRODUCTS_MAX).contains(&products.len());

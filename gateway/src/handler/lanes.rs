@@ -9,8 +9,8 @@ use engine::lane::LaneUsage;
 use engine::lanes::{home_lane, lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, GroupId, KeyForCommand, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey,
-    ShardId, ShardResponse, Stock,
+    BuyerId, Command, GroupId, KeyForCommand, ProductId, Query, Refusal, ScopedIdempotencyKey, ShardId,
+    ShardResponse, Stock,
 };
 use futures_util::future::try_join_all;
 
@@ -147,8 +147,7 @@ impl HandlerContext {
         let id = ProductId::from(group);
         let shard_count = self.backend.shard_client.shard_count();
         self.catch_up_shards(vec![self.shard_of(&id)], deadline).await?;
-        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        let products = self.backend.shard_client.cached_products(&filter, None, usize::MAX);
+        let products = self.cached_products_of(group);
         let lane_count = products.iter().map(|product| product.terms.lane_count).max().unwrap_or(1);
         let id = &id;
         let query = &query;
@@ -173,8 +172,7 @@ impl HandlerContext {
         self.catch_up_product_group(headers, Some(ProductId::from(group)), deadline)
             .await
             .map_err(|_| lanes_behind_problem())?;
-        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        let mut products = self.backend.shard_client.cached_products(&filter, None, usize::MAX);
+        let mut products = self.cached_products_of(group);
         products.retain(|product| product.terms.lane_count > 1);
         for products in products.chunks(CONCURRENT_SYNCS_MAX) {
             let syncs: Vec<_> =

@@ -1,15 +1,17 @@
 //! Routes that change a product's fields and status. A product's stock can be split into lanes, one per
 //! shard. These routes read the product from lane 0, which always has its current settings.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use api_model::request::ProductBody;
-use api_model::{ProductJson, schemas};
+use api_model::{OutlookBuilder, ProductJson, SaleOutlook, SaleState, has_ended, schemas};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
+use engine::sale::SaleSettings;
 use engine::view::ProductView;
-use engine::{Command, GroupId, Money, ProductId, ProductStatus, Query, SaleTerms, ShardResponse};
+use engine::{Command, Feature, GroupId, Money, PaymentMode, ProductId, ProductStatus, Query, SaleTerms};
 use utoipa::openapi::Object;
 
 use super::product_body::{ProductPatch, ValidatedProduct, check_id};
@@ -26,6 +28,7 @@ use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
+use crate::http::time;
 
 /// Body size limit for an admin's product edits. It fits the largest product description and metadata, even
 /// if the client escapes every character.
@@ -35,8 +38,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     put("/v1/products/{id}", "put_product", "Create or replace a product")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
-            "Omitted limits per buyer, `hold_seconds`, `opens_at`, `closes_at`, `payment` and `lanes` are \
-             reset to their defaults. Other omitted fields are kept. `stock` is the initial stock.",
+            "Omitted `hold_seconds`, `payment` and `lanes` are reset to their defaults. Other omitted fields are \
+             kept, and a new product takes omitted times and limits from its sale. `stock` is the initial stock.",
         )
         .parameters([
             parameters::if_match_header(),
@@ -82,7 +85,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     declare_status_route(
         "/v1/products/{id}/resume",
         "resume_product",
-        "Resume a product's sale",
+        "Resume a product, or publish a draft",
         StatusChange::Resume,
     );
     declare_status_route(
@@ -93,8 +96,6 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     );
 }
 
-/// Creates a product or replaces its sale terms (name, price, limits and so on). If the request omits the
-/// SKU, description, image, metadata, `paused`, `waitlist` or `offer_seconds`, the stored value is kept.
 async fn put_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
     check_id_usable_in_url(&id)?;
@@ -116,28 +117,15 @@ async fn put_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> 
 
     let stock = validated_product.terms.stock;
     let lane_count = validated_product.terms.lane_count;
-    let result = if validated_product.has_only_terms() || precondition == Precondition::MustNotExist {
-        let if_revision = required_revision(&context, &id, request.deadline, &precondition).await?;
-        context
-            .submit_product_edit(
-                &id,
-                build_write_command(&id, validated_product, None, if_revision),
-                None,
-                request.deadline,
-            )
-            .await
-    } else {
-        compare_and_swap_product(&context, &id, &precondition, request.deadline, |_| {
-            Ok(validated_product.clone())
-        })
-        .await
-    };
+    let edit = |_: Option<&ProductView>| Ok(validated_product.clone());
+    let result = compare_and_swap_product(&context, &id, &precondition, request.deadline, edit).await;
 
     match result {
         Err(problem) if problem.code() == ErrorCode::Conflict && problem.has_current_status() => {
             let stored = context.read_lane(&id, 0, request.deadline).await?;
             Err(explain_conflict(problem, stored.as_deref(), stock, lane_count))
         }
+        Err(problem) if problem.has_reason("similar_id") => Err(name_similar_id(&context, &id, problem)),
         result => saved_product_response(result?, &context.stream_url_signer(context.credential(&request))),
     }
 }
@@ -162,11 +150,20 @@ pub(super) async fn allows_low_prices(
     group: &str,
     deadline: Instant,
 ) -> Result<bool, Problem> {
-    let Ok(group) = GroupId::new(group) else { return Ok(false) };
+    Ok(read_settings(context, group, deadline).await?.allows_carts)
+}
+
+/// Returns the defaults for a group without products.
+async fn read_settings(
+    context: &HandlerContext,
+    group: &str,
+    deadline: Instant,
+) -> Result<SaleSettings, Problem> {
+    let Ok(group) = GroupId::new(group) else { return Ok(SaleSettings::default()) };
     let shard = context.shard_of(&ProductId::from(&group));
     match context.query(shard, Query::Sale(group), deadline).await {
-        Err(problem) if problem.code() != ErrorCode::NotFound => Err(problem),
-        response => Ok(matches!(response, Ok(ShardResponse::Sale(sale)) if sale.settings.allows_carts)),
+        Err(problem) if problem.code() == ErrorCode::NotFound => Ok(SaleSettings::default()),
+        response => Ok(responses::expect_sale(response?)?.settings),
     }
 }
 
@@ -237,39 +234,101 @@ async fn compare_and_swap_product(
     edit: impl Fn(Option<&ProductView>) -> Result<ValidatedProduct, Problem>,
 ) -> Result<CommandOutput, Problem> {
     while Instant::now() < deadline {
-        let stored = context.read_lane(id, 0, deadline).await?;
-        let mut validated_product = edit(stored.as_deref())?;
-        if stored.as_ref().is_some_and(|stored| stored.terms != validated_product.terms) {
-            validated_product.total_min =
-                check_price(context, id, &validated_product.terms, deadline).await?;
-        }
+        let must_be_new = *precondition == Precondition::MustNotExist;
+        let stored = if must_be_new { None } else { context.read_lane(id, 0, deadline).await? };
+        let mut product = edit(stored.as_deref())?;
+        complete(context, id, &mut product, stored.as_deref(), deadline).await?;
+
         let revision = stored.as_ref().map_or(0, |stored| stored.revision);
         precondition.check(revision)?;
-        let command = build_write_command(id, validated_product, stored.as_deref(), Some(revision));
+        let command = build_write_command(id, product, stored.as_deref(), revision);
         match context.submit_product_edit(id, command, None, deadline).await {
-            Err(problem) if problem.code() == ErrorCode::PreconditionFailed => {}
+            Err(problem) if problem.code() == ErrorCode::PreconditionFailed && !must_be_new => {}
             result => return result,
         }
     }
     Err(SubmitError::Unavailable.into())
 }
 
-/// Builds the command that writes the product. Nodes that are not upgraded yet support only `PutProduct`, so
-/// `SaveProduct` is used only to change the details (SKU, description and so on) or to set `paused`.
+/// Fills in what the request leaves to the `stored` product or to its sale, and checks the price against that.
+async fn complete(
+    context: &HandlerContext,
+    id: &ProductId,
+    product: &mut ValidatedProduct,
+    stored: Option<&ProductView>,
+    deadline: Instant,
+) -> Result<(), Problem> {
+    if let Some(stored) = stored {
+        product.keep_omitted(&stored.terms)?;
+    }
+    if !context.has(Feature::SaleSchedules, context.shard_of(id)) {
+        if product.inherited.opens_at {
+            wait_with_group(context, id, product, deadline).await?;
+        }
+        product.fit_to_rules_7();
+    }
+
+    // The shard derives the limit by itself, but does not know the provider's.
+    if product.inherited.max_per_buyer && product.terms.payment_mode == PaymentMode::Provider {
+        let settings = read_settings(context, id.group(), deadline).await?;
+        product.terms.max_per_buyer = settings.extension.max_per_buyer.unwrap_or(1);
+    }
+    if stored.is_none_or(|stored| stored.terms != product.terms) {
+        product.total_min = check_price(context, id, &product.terms, deadline).await?;
+    }
+    Ok(())
+}
+
+/// Keeps a new product without a time off sale while its sale is, which the shard does not do under rules 7.
+async fn wait_with_group(
+    context: &HandlerContext,
+    id: &ProductId,
+    product: &mut ValidatedProduct,
+    deadline: Instant,
+) -> Result<(), Problem> {
+    context.catch_up_shards(vec![context.shard_of(id)], deadline).await?;
+    let now = time::now();
+    let mut outlook = OutlookBuilder::default();
+    for other in products_beside(context, id).iter().filter(|other| !has_ended(other, now)) {
+        outlook.add(other, now);
+    }
+
+    let SaleOutlook { state, opens_at, .. } = outlook.finish(None, now);
+    if matches!(state, SaleState::Scheduled | SaleState::Paused) {
+        let is_usable =
+            |&time: &_| time > now && product.terms.closes_at.is_none_or(|closes_at| time < closes_at);
+        let opens_at = opens_at.filter(is_usable);
+        product.terms.opens_at = opens_at.unwrap_or_default();
+        product.paused.get_or_insert(state == SaleState::Paused || opens_at.is_none());
+    }
+    Ok(())
+}
+
+fn products_beside(context: &HandlerContext, id: &ProductId) -> Vec<Arc<ProductView>> {
+    GroupId::new(id.group()).map_or_else(|_| Vec::new(), |group| context.cached_products_of(&group))
+}
+
+fn name_similar_id(context: &HandlerContext, id: &ProductId, problem: Problem) -> Problem {
+    match products_beside(context, id).iter().find(|other| other.id.eq_ignore_ascii_case(id)) {
+        Some(other) => problem.with_detail(format!(
+            "this sale has the product {}, whose id differs only by case; use that id to change it, or choose a \
+             different one",
+            other.id
+        )),
+        None => problem,
+    }
+}
+
 fn build_write_command(
     id: &ProductId,
-    validated_product: ValidatedProduct,
+    product: ValidatedProduct,
     stored: Option<&ProductView>,
-    if_revision: Option<u64>,
+    revision: u64,
 ) -> Command {
-    let stored_details = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
-    let details = validated_product.merge_details(stored_details.clone());
-    let put = PutProduct { product: id.clone(), terms: validated_product.terms, if_revision };
-    if details == stored_details && validated_product.paused.is_none() {
-        Command::PutProduct(Box::new(put))
-    } else {
-        Command::SaveProduct(Box::new(SaveProduct { put, details, paused: validated_product.paused }))
-    }
+    let details = product.merge_details(stored.map(|stored| stored.details.0.clone()).unwrap_or_default());
+    let ValidatedProduct { terms, inherited, paused, .. } = product;
+    let put = PutProduct { product: id.clone(), terms, if_revision: Some(revision) };
+    Command::SaveProduct(Box::new(SaveProduct { put, details, inherited, paused }))
 }
 
 fn saved_product_response(output: CommandOutput, signer: &StreamUrlSigner<'_>) -> Result<Response, Problem> {

@@ -5,26 +5,12 @@ use std::sync::Arc;
 
 use api_model::ProductJson;
 use api_model::request::{Body, PriceBody, ProductBody, Valid, sale_terms};
-use engine::{Money, OmittedIfDefault, ProductDetails, SaleTerms};
+use engine::{InheritedTerms, Money, OmittedIfDefault, ProductDetails, ProductDetailsExtension, SaleTerms};
 use serde_json::{Map, Value};
 use utoipa::openapi::Object;
 
 use crate::http::body::json_body::{JsonObject, parse, parse_as};
 use crate::http::problem::Problem;
-
-/// The fields that make up [`SaleTerms`].
-const TERMS: [&str; 10] = [
-    "name",
-    "price",
-    "stock",
-    "max_per_buyer",
-    "max_per_buyer_in_group",
-    "hold_seconds",
-    "opens_at",
-    "closes_at",
-    "payment",
-    "lanes",
-];
 
 /// A validated `PUT` body.
 #[derive(Clone)]
@@ -32,18 +18,17 @@ pub(crate) struct ValidatedProduct {
     pub(crate) terms: SaleTerms,
     pub(crate) paused: Option<bool>,
     pub(crate) total_min: Option<Money>,
-    has_details: bool,
+    pub(crate) inherited: InheritedTerms,
+    is_draft: Option<bool>,
     body: Arc<Valid<ProductBody>>,
 }
 
 impl ValidatedProduct {
     pub(crate) fn new(body: ProductBody) -> Result<ValidatedProduct, Problem> {
-        let sent = body.to_json();
-        let mut other_fields = sent.keys().filter(|name| !TERMS.contains(&name.as_str()));
-        let has_details = other_fields.clone().any(|name| read_only_error(name).is_none());
-
         // Responses always include `id`, so a body without it was not copied from one. Its sender expects every field
         // to take effect, so none may be silently ignored.
+        let sent = body.to_json();
+        let mut other_fields = sent.keys().filter(|&name| name != "stock" && name != "lanes");
         if let Some(problem) =
             other_fields.find_map(|name| read_only_error(name)).filter(|_| body.id.is_none())
         {
@@ -56,15 +41,44 @@ impl ValidatedProduct {
             terms,
             paused: body.paused,
             total_min: None,
-            has_details,
+            inherited: InheritedTerms {
+                opens_at: body.opens_at.is_none(),
+                max_per_buyer: body.max_per_buyer.flatten().is_none(),
+                max_per_buyer_in_group: body.max_per_buyer_in_group.is_none(),
+                is_limit_chosen: false,
+            },
+            is_draft: body.draft,
             body: Arc::new(body),
         })
     }
 
-    /// Returns whether the request has only [`SaleTerms`] (name, price, limits and so on). Such a request
-    /// need not be merged with the stored product.
-    pub(crate) fn has_only_terms(&self) -> bool {
-        !self.has_details && self.total_min.is_none()
+    /// Takes the omitted times and limits from the `stored` product, so that leaving one out opens and lifts nothing.
+    pub(crate) fn keep_omitted(&mut self, stored: &SaleTerms) -> Result<(), Problem> {
+        let ValidatedProduct { terms, body, .. } = self;
+        if body.opens_at.is_none() {
+            terms.opens_at = stored.opens_at;
+        }
+        if body.max_per_buyer.is_none() {
+            terms.max_per_buyer = stored.max_per_buyer;
+        }
+        terms.closes_at = body.closes_at.unwrap_or(stored.closes_at);
+        terms.max_per_buyer_in_group = body.max_per_buyer_in_group.unwrap_or(stored.max_per_buyer_in_group);
+        self.inherited = InheritedTerms {
+            opens_at: false,
+            max_per_buyer: body.max_per_buyer == Some(None),
+            max_per_buyer_in_group: false,
+            ..self.inherited
+        };
+
+        Ok(ProductBody::check_field("closes_at", terms.closes_at.is_none_or(|time| time > terms.opens_at))?)
+    }
+
+    /// Under rules 7, a product inherits nothing, and a draft is stored as paused.
+    pub(crate) fn fit_to_rules_7(&mut self) {
+        self.inherited = InheritedTerms::default();
+        if self.is_draft.take() == Some(true) {
+            self.paused = Some(true);
+        }
     }
 
     /// Returns the `stored` details with this request's fields applied. An omitted field keeps its value.
@@ -78,6 +92,9 @@ impl ValidatedProduct {
             buyer_can_edit: body.buyer_can_edit.unwrap_or(stored.buyer_can_edit),
             total_min: OmittedIfDefault(self.total_min.or(*stored.total_min)),
             require_charges: body.require_charges.unwrap_or(stored.require_charges),
+            extension: self
+                .is_draft
+                .map_or(stored.extension, |is_draft| ProductDetailsExtension { is_draft }),
             has_waitlist: body.waitlist.unwrap_or(stored.has_waitlist),
             offer_duration: body.offer_seconds.unwrap_or(stored.offer_duration),
             article: body.article.clone().map_or(stored.article, OmittedIfDefault),
@@ -149,6 +166,10 @@ impl ProductPatch {
                 (stored_value, value) => *stored_value = value,
             }
         }
-        ValidatedProduct::new(parse(product.to_string().as_bytes())?)
+
+        let mut product = ValidatedProduct::new(parse(product.to_string().as_bytes())?)?;
+        // Unlike a PUT, a patch does not send back what it has read.
+        product.inherited.is_limit_chosen = self.0.contains_key("max_per_buyer");
+        Ok(product)
     }
 }

@@ -135,5 +135,5 @@ pub(crate) async fn read_stock(
 }
 
 fn check_visible(product: &ProductView, sees_hidden: bool) -> Result<(), Problem> {
-    if sees_hidden || !*product.details.requires_code { Ok(()) } else { Err(Problem::not_found()) }
+    if sees_hidden || product.details.is_public() { Ok(()) } else { Err(Problem::not_found()) }
 }

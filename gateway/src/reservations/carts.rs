@@ -109,7 +109,7 @@ fn check_total(context: &HandlerContext, lines: &[(&ProductId, u32)]) -> Result<
         let Some(product) = product.filter(|it| {
             it.terms.payment_mode == PaymentMode::Provider
                 && quantity <= it.terms.max_per_buyer
-                && !*it.details.requires_code
+                && it.details.is_public()
         }) else {
             continue;
         };

@@ -136,7 +136,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
         let mut first = None;
         for (index, (id, _)) in (0..=u8::MAX).zip(reserve.lines()) {
             let product = context.backend.shard_client.cached_product(id)?;
-            if *product.details.requires_code
+            if !product.details.is_public()
                 || product.terms.lane_count > 1
                 || context.challenge_enforcer.is_required(id, self.suspicion_level)
             {
@@ -157,7 +157,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
 fn public_refusal(product: &ProductView, now: UnixMillis) -> Option<Refusal> {
     let opens_at = product.terms.opens_at;
     Some(match product.status {
-        ProductStatus::Open => return None,
+        ProductStatus::Open | ProductStatus::Draft => return None,
         ProductStatus::SoldOut => {
             let QuotaRoom { available, unsold } = product.room();
             Refusal::SoldOut { available, may_become_available: unsold > available }

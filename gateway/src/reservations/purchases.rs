@@ -143,7 +143,7 @@ fn attempt_kind(
     match free_product {
         None => payment_params(context, headers, buyer, card).map(Box::new).map(AttemptKind::Payment),
         // A hidden product must fail as an unknown one does.
-        Some(product) if *product.details.requires_code => {
+        Some(product) if !product.details.is_public() => {
             payment_params(context, headers, buyer, card).map(|_| AttemptKind::Order)
         }
         Some(_) => Ok(AttemptKind::Order),

@@ -56,7 +56,7 @@ pub(crate) struct SalePageData {
     poll_after_secs: u64,
     /// The id and revision of each product in `catalog_json`.
     product_revisions: Vec<(ProductId, u64)>,
-    /// Whether any product is not archived. Hidden ones count, because the page asks for their code.
+    /// Whether any product is neither archived nor a draft. Hidden ones count, because the page asks for their code.
     has_products: bool,
     read_at: tokio::time::Instant,
 }
@@ -207,7 +207,9 @@ impl HandlerContext {
         if products.is_empty() {
             return Err(SubmitError::Unavailable.into());
         }
-        products.retain(|product| product.status != ProductStatus::Archived);
+        products.retain(|product| {
+            product.status != ProductStatus::Archived && !product.details.extension.is_draft
+        });
         let hidden_count = products.extract_if(.., |product| *product.details.requires_code).count();
         products.truncate(PAGE_PRODUCTS_MAX);
         Ok((products, hidden_count > 0))

@@ -13,7 +13,8 @@ const CATALOG_LAYERS: [&str; 10] =
     ["values", "image", "options", "column_layout", "report", "sheet", "lists", "columns", "rows", "plan"];
 
 const ACCESS_LAYERS: &str = "lists entries checks queue_state views entry_pages gate_silence gate_presence gate_views \
-                             queue draw_entrants waitlist draw due_steps access_mode draw_schedule gate commands";
+                             queue draw_entrants waitlist draw due_steps access_mode draw_schedule sale_times gate \
+                             commands";
 
 /// The upward imports that are allowed, as the end of the file's path and the start of the import.
 const EXCEPTIONS: [(&str, &str); 2] = [

@@ -64,6 +64,7 @@ mod reservations_and_purchases;
 mod route_permissions;
 mod sale_lifecycle;
 mod sale_page;
+mod sale_schedules;
 mod sale_settings;
 mod search_and_export;
 mod sse_client;

@@ -14,6 +14,8 @@ use crate::jwt;
 use crate::raw_http::{HEALTHZ_REQUEST, TestServer};
 
 const CLIENT_IP: &str = "203.0.113.7";
+/// Creating the product reads it from the leader first.
+const SETUP_QUERY_COUNT: usize = 1;
 
 /// Returns a gateway whose product group `shoe` has a queue. Each address and each buyer may send two
 /// requests; a third exceeds both the rate limit and the threshold for an anti-bot challenge.
@@ -64,7 +66,7 @@ async fn many_buyers_behind_one_ip_poll_without_using_any_rate_limit() {
         poll_queue(&fixture, &buyer).await.assert_status(200);
         poll_queue(&fixture, &buyer).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     }
-    assert_eq!(fixture.backend.local_and_leader_query_counts(), (2_000, 0));
+    assert_eq!(fixture.backend.local_and_leader_query_counts(), (2_000, SETUP_QUERY_COUNT));
     for _ in 0..20 {
         let status = fixture.get("/v1/groups/shoe/queue/status").client_ip(CLIENT_IP).await;
         assert_eq!((status.status, status.header("ratelimit")), (200, None));
@@ -99,7 +101,7 @@ async fn polls_fall_back_to_the_leader_if_the_replica_is_behind_or_unavailable()
         fixture.backend.set_replica_state(replica);
         poll_queue(&fixture, "ann").await.assert_status(200);
     }
-    assert_eq!(fixture.backend.local_and_leader_query_counts(), (10, 10));
+    assert_eq!(fixture.backend.local_and_leader_query_counts(), (10, SETUP_QUERY_COUNT + 10));
 }
 
 #[tokio::test]
@@ -159,7 +161,7 @@ async fn polls_by_buyers_who_have_not_joined_stop_reaching_the_leader() {
     poll_queue(&fixture, "ann").await.assert_status(200);
     set_access_mode(&fixture, &json!({ "mode": "open" })).await.assert_status(200);
     assert_eq!(poll_queue(&fixture, "ann").await.assert_problem(409, "conflict")["mode"], "open");
-    assert_eq!(fixture.backend.local_and_leader_query_counts().1, 3);
+    assert_eq!(fixture.backend.local_and_leader_query_counts().1, SETUP_QUERY_COUNT + 3);
 }
 
 #[tokio::test]

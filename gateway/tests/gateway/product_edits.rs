@@ -64,10 +64,10 @@ async fn put_keeps_omitted_details() {
         json!(["sku", "description", "metadata", "status", "max_per_buyer"].map(|name| &product[name]))
     };
     let product = gateway.put_product("phone", json!({})).await.assert_status(200);
-    assert_eq!(summary(&product), json!(["A", "Text", { "a": "1" }, "paused", 1]));
+    assert_eq!(summary(&product), json!(["A", "Text", { "a": "1" }, "paused", 3]));
     let cleared =
         gateway.put_product("phone", json!({ "sku": null, "metadata": null })).await.assert_status(200);
-    assert_eq!(summary(&cleared), json!([null, "Text", {}, "paused", 1]));
+    assert_eq!(summary(&cleared), json!([null, "Text", {}, "paused", 3]));
     let mut product = product;
     product["revision"] = cleared["revision"].clone();
     assert_eq!(

@@ -19,7 +19,7 @@ async fn product_is_created_with_defaults() {
         "max_per_buyer": 1, "max_per_buyer_in_group": null, "hold_seconds": 600, "opens_at": null,
         "closes_at": null, "payment": "external", "lanes": 1, "status": "open", "revision": 1, "created_at": created_at,
         "sku": null, "description": null, "image_url": null, "metadata": {}, "position": null,
-        "buyer_can_edit": false, "require_charges": false, "waitlist": false, "offer_seconds": null, "article": null, "requires_code": false,
+        "buyer_can_edit": false, "require_charges": false, "waitlist": false, "offer_seconds": null, "article": null, "requires_code": false, "draft": false,
         "stream_url": response.string_field("stream_url"),
         "current_stock": { "total": 10, "available": 10, "held": 0, "sold": 0, "shortfall": 0,
                            "payments_protected": false, "version": json["current_stock"]["version"] },

@@ -27,7 +27,7 @@ fn client_sends_only_what_it_was_given() {
     let patch = ProductBody {
         price: Some(PriceBody { amount: Some(5), currency: None }),
         closes_at: Some(None),
-        max_per_buyer: Some(0),
+        max_per_buyer: Some(Some(0)),
         ..ProductBody::default()
     };
     assert_eq!(json!(patch), json!({"price": {"amount": 5}, "closes_at": null, "max_per_buyer": 0}));

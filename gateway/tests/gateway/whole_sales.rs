@@ -12,30 +12,30 @@ use crate::fixture::{
     ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, product_body, test_config,
 };
 
-const DAY_SECS: u64 = 86_400;
+pub(crate) const DAY_SECS: u64 = 86_400;
 
 /// Returns a sale with the sizes `m` and `l`, and with `fields` merged over it.
-fn sale(group: &str, fields: Value) -> Value {
+pub(crate) fn sale(group: &str, fields: Value) -> Value {
     let products = ["m", "l"].map(|size| product_body(json!({ "id": format!("{group}.{size}") })));
     let mut sale = json!({ "group": group, "products": products });
     sale.as_object_mut().expect("an object").extend(fields.as_object().cloned().unwrap_or_default());
     sale
 }
 
-async fn create(fixture: &GatewayFixture, key: &str, sale: &Value) -> TestResponse {
+pub(crate) async fn create(fixture: &GatewayFixture, key: &str, sale: &Value) -> TestResponse {
     fixture.post("/v1/groups").bearer_token(ADMIN_TOKEN).idempotency_key(key).json(sale).await
 }
 
-async fn read(fixture: &GatewayFixture, path: &str) -> Value {
+pub(crate) async fn read(fixture: &GatewayFixture, path: &str) -> Value {
     fixture.get(path).bearer_token(VIEWER_TOKEN).await.assert_status(200)
 }
 
-async fn schedule(fixture: &GatewayFixture, group: &str, times: Value) -> TestResponse {
+pub(crate) async fn schedule(fixture: &GatewayFixture, group: &str, times: Value) -> TestResponse {
     let request = fixture.post(&format!("/v1/groups/{group}/schedule")).bearer_token(ADMIN_TOKEN);
     request.idempotency_key(&times.to_string().replace(['"', ' '], "")).json(&times).await
 }
 
-fn time_in(fixture: &GatewayFixture, seconds: u64) -> String {
+pub(crate) fn time_in(fixture: &GatewayFixture, seconds: u64) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(fixture.backend.now().0 + seconds * 1_000);
     api_model::system_time_text(time)
 }
@@ -133,7 +133,7 @@ async fn sale_limit_covers_a_size_that_is_added_later() {
         let patch = TestRequest::new(&fixture.app, Method::PATCH, "/v1/groups/cap").bearer_token(ADMIN_TOKEN);
         patch.json(&json!({ "max_per_buyer": limit })).await.assert_status(200)["warnings"].take()
     };
-    assert!(set_limit(Some(3)).await.to_string().contains("and of 2 more is below 3"));
+    assert!(set_limit(Some(3)).await.to_string().contains("of cap.xl is below 3"));
     assert_eq!(set_limit(Some(2)).await, Value::Null);
     set_limit(None).await;
     fixture.reservation_request("cap.xl", "ann", "third", 1).await.assert_status(201);

@@ -43,6 +43,7 @@ const _: fn(&ProductView) = |view| {
         status: _,
         quota_room: _,
         stock: _,
+        own_terms: _,
         created_at: _,
     } = view;
 };
@@ -73,6 +74,7 @@ const _: fn(&ProductDetails) = |view| {
         has_waitlist: _,
         offer_duration: _,
         total_min: _,
+        extension: engine::ProductDetailsExtension { is_draft: _ },
         position: _,
     } = view;
 };

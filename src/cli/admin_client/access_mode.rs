@@ -8,7 +8,7 @@ pub(super) mod queue;
 mod queue_admit;
 pub(super) mod waitlist;
 
-use api_model::request::AccessModeBody;
+use api_model::request::{AccessModeBody, QueuePatchBody};
 use api_model::{AccessModeJson, DrawJson, ListPageJson, ProductJson};
 use catalog::time::{parse_seconds, parse_zone};
 use clap::Subcommand;
@@ -17,6 +17,7 @@ use engine::access::AccessModeKind;
 use jiff::tz::TimeZone;
 
 use super::product::fields::{now, parse_time};
+use super::product::warn_about_schedule;
 use super::time_flags::parse_time_flag;
 use super::url_path::encode_segment;
 use super::{ApiRequest, ConnectionArgs, Error, Nullable};
@@ -92,8 +93,8 @@ pub struct ModeChangeArgs {
 /// The settings that queues and draws share.
 #[derive(Debug, clap::Args)]
 pub struct QueueOrDrawArgs {
-    /// When it opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, `in 10m` or `now`; immediately
-    /// if unset.
+    /// When it opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, `in 10m` or `now`. A new one
+    /// opens with the sale if this is unset.
     #[arg(long, value_name = "TIME")]
     opens_at: Option<String>,
     /// The time zone of times without a UTC offset, such as Europe/Berlin.
@@ -110,13 +111,22 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Open(change) => change.send(AccessModeKind::Open, AccessModeBody::default()).await,
         Command::Queue { limits, paused, opening, change } => {
             let queue = change.group.current_access().await?.queue;
+            if queue.is_some() && opening.opens_at.is_none() {
+                // Only a patch keeps both the opening and whether that follows the sale.
+                let message = opening.message.map(Some);
+                let body = QueuePatchBody { paused: paused.map(Some), message, ..limits.into_patch() };
+                return change
+                    .group
+                    .call_and_print(ApiRequest::patch(change.group.api_path("/access"), body))
+                    .await;
+            }
+
             let mut body = limits.into_mode_body(queue.as_ref());
             body.paused = paused.or(queue.as_ref().map(|it| it.paused));
-            opening.add_to_body(&mut body, "queue", queue.map(|it| (it.opens_at, it.message)))?;
-            if opening.opens_at.is_none() {
-                change.group.warn_if_products_open_later().await?;
-            }
-            change.send(AccessModeKind::Queue, body).await
+            opening.add_to_body(&mut body, queue.map(|it| (it.opens_at, it.message)))?;
+            change.send(AccessModeKind::Queue, body).await?;
+            warn_about_schedule(&change.group.connection.api_client()?, &change.group.name).await;
+            Ok(())
         }
         Command::Draw {
             closes_at,
@@ -138,7 +148,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                     .or(draw.as_ref().map(|it| it.one_entry_per_mailbox)),
                 ..AccessModeBody::default()
             };
-            opening.add_to_body(&mut body, "draw", draw.map(|it| (it.opens_at, it.message)))?;
+            opening.add_to_body(&mut body, draw.map(|it| (it.opens_at, it.message)))?;
             let products = change.group.unended_products().await?;
 
             change.send(AccessModeKind::Draw, body).await?;
@@ -192,18 +202,6 @@ impl GroupArgs {
             after = page.next_cursor;
         }
     }
-
-    async fn warn_if_products_open_later(&self) -> Result<(), Error> {
-        let unended = self.unended_products().await?.into_iter();
-        let opening = unended.map(|product| parse_time(&product.opens_at?, None).ok()).min().flatten();
-        if let Some(time) = opening.filter(|time| *time > now()) {
-            output::print_note(format_args!(
-                "warning: the products open at {time}, but the queue opens now, so early buyers are served in order \
-                 of arrival and are not shuffled; to shuffle them, run this again with --opens-at {time}"
-            ));
-        }
-        Ok(())
-    }
 }
 
 impl ModeChangeArgs {
@@ -220,29 +218,20 @@ impl ModeChangeArgs {
 
 impl QueueOrDrawArgs {
     /// Adds the settings to `body`. `current` has the opening and the message of an existing queue or draw.
-    ///
-    /// Omitting --opens-at means "open now", which cannot be undone. This method therefore fails if the flag is omitted
-    /// while the queue or draw is scheduled to open later.
     fn add_to_body(
         &self,
         body: &mut AccessModeBody,
-        mode: &str,
         current: Option<(Option<String>, Option<String>)>,
     ) -> Result<(), Error> {
         let (opens_at, message) = current.unwrap_or_default();
         body.message = self.message.clone().or(message);
-        match &self.opens_at {
-            Some(text) if text.eq_ignore_ascii_case("now") => {}
-            Some(text) => body.opens_at = Some(parse_time_flag("--opens-at", text, self.timezone.as_ref())?),
+        body.opens_at = match &self.opens_at {
+            Some(text) if text.eq_ignore_ascii_case("now") => Some(None),
+            Some(text) => Some(Some(parse_time_flag("--opens-at", text, self.timezone.as_ref())?)),
             None => {
-                let opens_at = opens_at.and_then(|time| parse_time(&time, None).ok());
-                if let Some(time) = opens_at.filter(|time| *time > now()) {
-                    return Err(Error::Usage(format!(
-                        "the {mode} is scheduled; pass --opens-at {time} to keep that time, or --opens-at now"
-                    )));
-                }
+                opens_at.filter(|time| parse_time(time, None).ok().is_none_or(|time| time > now())).map(Some)
             }
-        }
+        };
         Ok(())
     }
 }

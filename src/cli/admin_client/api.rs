@@ -84,6 +84,10 @@ impl ApiRequest {
         ApiRequest { method: Method::PUT, body: Some(json!(body)), ..ApiRequest::get(path) }
     }
 
+    pub(super) fn json_body(&self) -> Option<&Value> {
+        self.body.as_ref()
+    }
+
     pub fn patch(path: impl Into<String>, body: impl Serialize) -> ApiRequest {
         ApiRequest { method: Method::PATCH, ..ApiRequest::put(path, body) }
     }

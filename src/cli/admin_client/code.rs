@@ -76,6 +76,10 @@ pub struct SetArgs {
     /// The hidden products that a code unlocks, separated by commas, or none.
     #[arg(long, value_name = "IDS", value_delimiter = ',')]
     unlock: Vec<String>,
+    /// Let staff buy before the sale opens; `--trial=false` turns it off. The units of an order in test mode go
+    /// back on sale.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    trial: Option<bool>,
     /// How many orders each code allows, or unlimited [default: 1].
     #[arg(long, value_name = "N", value_parser = parse_uses)]
     max_uses: Option<Nullable<u32>>,
@@ -174,6 +178,7 @@ impl SetArgs {
         let unlocks = self.unlock.iter().map(|id| id.trim()).filter(|id| !matches!(*id, "" | "none"));
         let changes = CodeSetBody {
             skips_queue: self.skip_queue,
+            trial: self.trial,
             reusable_after_refund: self.reusable_after_refund,
             unlocks: (!self.unlock.is_empty()).then(|| unlocks.map(String::from).collect()),
             max_uses: self.max_uses,
@@ -185,8 +190,12 @@ impl SetArgs {
         let api = self.group.connection.api_client()?;
         let sets = api.call(ApiRequest::get(self.group.api_path("/code-sets"))).await?.body;
         let stored = sets["data"].as_array().into_iter().flatten().find(|set| set["name"] == self.set);
-        if stored.is_none() && self.skip_queue != Some(true) && self.unlock.is_empty() {
-            return Err(Error::Usage("a new set needs --skip-queue, --unlock or both".to_owned()));
+        if stored.is_none()
+            && self.skip_queue != Some(true)
+            && self.trial != Some(true)
+            && self.unlock.is_empty()
+        {
+            return Err(Error::Usage("a new set needs --skip-queue, --unlock or --trial".to_owned()));
         }
 
         let mut terms = stored.cloned().unwrap_or(json!({}));
@@ -228,7 +237,7 @@ fn changed_terms(stored: &Value, wanted: &Value) -> String {
         _ => stored[name] != wanted[name],
     };
     Vec::from_iter(
-        ["skips_queue", "unlocks", "max_uses", "valid_from", "valid_until", "reusable_after_refund"]
+        ["skips_queue", "unlocks", "trial", "max_uses", "valid_from", "valid_until", "reusable_after_refund"]
             .into_iter()
             .filter(differs),
     )
@@ -320,12 +329,14 @@ fn format_sets(sets: CodeSetListJson) -> String {
         "skips queue",
         "unlocks",
         "after a refund",
+        "trial",
     ]);
     for set in sets.data {
         let CodeSetJson {
             name,
             skips_queue,
             unlocks,
+            trial,
             max_uses,
             valid_from,
             valid_until,
@@ -347,6 +358,7 @@ fn format_sets(sets: CodeSetListJson) -> String {
             &skips,
             &unlocks.join(","),
             &if reusable_after_refund { "reusable" } else { "used" },
+            &if trial { "yes" } else { "no" },
         ]);
     }
     table.render()

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api_model::request::{Body, Entries, PickupBody, SalePatch};
-use api_model::{SaleJson, SaleTotalsJson, SetupWarning, Word};
+use api_model::request::{Body, Entries, PickupBody, PriceBody, PricesBody, SalePatch};
+use api_model::{ProductGroupChangeJson, SaleJson, SaleTotalsJson, SetupWarning, Word};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
 use serde_json::{Map, Value};
@@ -31,6 +31,22 @@ pub enum Command {
         group: String,
         #[command(flatten)]
         changes: Box<Changes>,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Gives all or some of a group's products one price, atomically. Holds and orders keep theirs.
+    Price {
+        /// The group: the part of a product id before the first dot.
+        group: String,
+        /// The price of one unit in minor units: 1999 is 19.99 EUR.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_minor_units)]
+        price: u64,
+        /// The price's ISO 4217 currency, such as EUR.
+        #[arg(long, value_name = "CODE")]
+        currency: String,
+        /// Change only these products, separated by commas.
+        #[arg(long, value_name = "IDS", value_delimiter = ',')]
+        products: Option<Vec<String>>,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -116,7 +132,19 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             }
             Ok(())
         }
+        Command::Price { group, price, currency, products, connection } => {
+            let body = PricesBody { price: PriceBody::new(price, &currency.to_lowercase()), products };
+            connection.call_and_print(ApiRequest::post(path(&group) + "/prices", body), format_change).await
+        }
     }
+}
+
+pub(super) fn format_change(change: ProductGroupChangeJson) -> String {
+    let ProductGroupChangeJson { group, products, changed, skipped, warnings, .. } = change;
+    for warning in warnings {
+        output::print_note(format_args!("warning: {warning}"));
+    }
+    format!("{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)")
 }
 
 impl Changes {
@@ -227,6 +255,10 @@ pub(super) fn format_settings(settings: SaleJson) -> String {
     let fields = [
         ("group", Some(settings.group.clone())),
         ("state", settings.state.as_ref().map(|state| state.replace('_', " "))),
+        (
+            "paused",
+            (settings.paused && settings.state.as_deref() != Some("paused")).then(|| "yes".to_owned()),
+        ),
         ("opens", settings.opens_at.clone()),
         ("closes", settings.closes_at.clone()),
         ("stock", settings.totals.as_ref().map(format_stock)),

@@ -7,14 +7,16 @@ mod import;
 mod show;
 
 use api_model::request::{ScheduleBody, StockAdjustmentBody};
-use api_model::{AdjustmentJson, ListPageJson, ProductGroupChangeJson, ReservationSummary};
+use api_model::{AdjustmentJson, ListPageJson, ProductJson, ReservationSummary};
 use clap::{ArgGroup, Subcommand};
 use display::{format_list, format_product};
+pub(super) use edit::warn_about_schedule;
 use edit::{IfMatchArgs, PutArgs, UpdateArgs};
+use engine::ProductStatus;
 use fields::SaleScheduleArgs;
 
 use super::url_path::{encode_segment, product_path as path};
-use super::{ApiRequest, ConnectionArgs, Error};
+use super::{ApiRequest, ConnectionArgs, Error, group};
 use crate::output;
 
 /// Subcommands of `flashsale product`.
@@ -29,10 +31,9 @@ pub enum Command {
     Import(import::Args),
     /// Creates or replaces a product, and prints what changed.
     ///
-    /// Omitted fields are reset. For example, without --opens-at, a scheduled sale opens immediately. These
-    /// fields are kept if omitted: the SKU, description, image, metadata, --buyer-can-edit,
-    /// --require-charges, --waitlist and --offer-seconds. Use `update` to change single fields, and `adjust`
-    /// to change the stock.
+    /// An omitted --hold-seconds, --payment or --lanes is reset to its default. Other omitted fields are kept, and a new
+    /// product takes omitted times and limits from its sale. Use `update` to change single fields, and `adjust` to
+    /// change the stock.
     Put(PutArgs),
     /// Changes only the given fields of a product, atomically. Use `adjust` to change the stock.
     Update(UpdateArgs),
@@ -108,7 +109,9 @@ pub enum Command {
         #[command(flatten)]
         selection: ProductOrGroupArgs,
     },
-    /// Allows reservations for a paused product or group again.
+    /// Allows reservations for a paused product or group again, or publishes a draft.
+    ///
+    /// For a paused group, it lifts only the group's pause. For another, it resumes the products, except drafts.
     Resume(ProductOrGroupArgs),
     /// Sets when the sale of a product or a group opens or closes. A time that is not given is kept.
     #[command(group = ArgGroup::new("times").args(["opens_at", "closes_at", "draw_closes_at"]).required(true).multiple(true))]
@@ -138,7 +141,7 @@ pub struct ProductOrGroupArgs {
     /// The product's id.
     #[arg(required_unless_present = "group")]
     id: Option<String>,
-    /// Change all products of this group atomically. A group is the part of an id before the first dot.
+    /// Change this whole sale. A group is the part of an id before the first dot.
     #[arg(long, conflicts_with_all = ["id", "if_match"])]
     group: Option<String>,
     #[command(flatten)]
@@ -156,18 +159,10 @@ impl ProductOrGroupArgs {
         let id = self.id.as_deref().unwrap_or_default();
         match (&self.group, body) {
             (Some(group), body) => {
-                let render = |ProductGroupChangeJson { products, changed, skipped, warnings, .. }| {
-                    for warning in warnings {
-                        output::print_note(format_args!("warning: {warning}"));
-                    }
-                    format!(
-                        "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
-                    )
-                };
                 let path = format!("/v1/groups/{}{action}", encode_segment(group));
                 let request =
                     body.map_or_else(|| ApiRequest::post_empty(&path), |body| ApiRequest::post(&path, body));
-                connection.call_and_print(request, render).await
+                connection.call_and_print(request, group::format_change).await
             }
             (None, Some(body)) => {
                 edit::write_and_print(
@@ -178,12 +173,17 @@ impl ProductOrGroupArgs {
                 .await
             }
             (None, None) => {
-                connection
-                    .call_and_print(
-                        precondition.add_if_match_header(ApiRequest::post_empty(path(id, action))),
-                        format_product,
-                    )
-                    .await
+                let render = |product: ProductJson| {
+                    if action == "/resume" && product.status == ProductStatus::Paused {
+                        let group = id.split('.').next().unwrap_or(id);
+                        output::print_note(format_args!(
+                            "warning: {id} stays paused with its sale; run `flashsale product resume --group {group}`"
+                        ));
+                    }
+                    format_product(product)
+                };
+                let request = precondition.add_if_match_header(ApiRequest::post_empty(path(id, action)));
+                connection.call_and_print(request, render).await
             }
         }
     }

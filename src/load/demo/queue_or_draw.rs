@@ -44,7 +44,7 @@ pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &Api
         // period. The period grows with the number of buyers, so that the total poll rate stays bounded.
         AccessMode::Queue => AccessModeBody {
             mode: AccessModeKind::Queue.into(),
-            opens_at: Some(join_deadline),
+            opens_at: Some(Some(join_deadline)),
             max_active: Some(max_admitted_buyers),
             admission_seconds: Some(3 + buyer_count / 500),
             ..AccessModeBody::default()

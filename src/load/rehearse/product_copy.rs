@@ -46,7 +46,7 @@ impl ProductCopy {
             name: Some("Rehearsal (not for sale)".to_owned()),
             price: Some(PriceBody::new(original.price.amount, &original.price.currency)),
             stock: Some(original.current_stock.available),
-            max_per_buyer: Some(original.max_per_buyer),
+            max_per_buyer: Some(Some(original.max_per_buyer)),
             max_per_buyer_in_group: original.max_per_buyer_in_group.map(Some),
             lanes: Some(original.lanes),
             hold_seconds: Some(original.hold_seconds),
@@ -91,7 +91,7 @@ impl ProductCopy {
         let slots_min = u32::try_from(units).unwrap_or(u32::MAX).min(1_000_000);
         let settings = AccessModeBody {
             mode: AccessModeKind::Queue.into(),
-            opens_at: Some(opens_at),
+            opens_at: Some(Some(opens_at)),
             max_active: Some(queue.max_active.max(slots_min)),
             admit_per_minute: queue.admit_per_minute,
             admission_seconds: Some(queue.admission_seconds),

@@ -289,7 +289,7 @@ async fn prepare_workload(
         ));
     } else if matches!(
         product.status.known(),
-        Some(ProductStatus::Scheduled | ProductStatus::Paused | ProductStatus::Closed)
+        Some(ProductStatus::Scheduled | ProductStatus::Draft | ProductStatus::Paused | ProductStatus::Closed)
     ) {
         output::print_note(format_args!(
             "{id} is {}, so attempts will be refused; add --copy to test an open copy of it",
@@ -324,7 +324,7 @@ fn build_workload(args: &Args, product: &ProductJson) -> Result<Workload, Error>
     let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
     Ok(Workload {
         product: product.id.clone(),
-        is_product_hidden: product.requires_code,
+        is_product_hidden: product.requires_code || product.draft,
         initial_stock: product.current_stock.available,
         hold_duration: Duration::from_secs(product.hold_seconds),
         think_time_max: loadgen::DEFAULT_THINK_TIME_MAX,

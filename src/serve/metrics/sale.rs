@@ -129,7 +129,7 @@ impl Ranking {
     fn add(&mut self, view: &ProductView, stats: SalesStats) {
         let is_on_sale = !matches!(
             view.status,
-            ProductStatus::Scheduled | ProductStatus::Closed | ProductStatus::Archived
+            ProductStatus::Scheduled | ProductStatus::Draft | ProductStatus::Closed | ProductStatus::Archived
         );
         let rank = (Reverse((is_on_sale, view.stock.version)), view.id.clone());
 
@@ -189,6 +189,7 @@ mod tests {
             status,
             quota_room: Default::default(),
             stock,
+            own_terms: Default::default(),
             created_at: UnixMillis(0),
         }
     }

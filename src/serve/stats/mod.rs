@@ -9,11 +9,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use api_model::has_ended;
 use cached_value::CachedValue;
+use engine::ProductStatus;
 use engine::access::AccessView;
 use engine::limits::SALE_TITLES_PER_PAGE;
 use engine::types::quota::units_over_quota;
 use engine::view::AlarmCounts;
+use engine::view::ProductView;
 use engine::{GroupId, ProductFilter, ProductId, ProductName, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::{BoxFuture, join_all};
 use gateway::ReservationAttemptCounters;
@@ -184,16 +187,21 @@ async fn scan_groups(node: &Node, group: Option<GroupId>, access_views: Vec<Arc<
 async fn add_units_over_quota(node: &Node, groups: &mut [ProductGroupTotals]) {
     let mut with_quotas = Vec::from_iter(groups.iter_mut().filter(|group| group.units_over_quota.is_some()));
     for groups in with_quotas.chunks_mut(CONCURRENT_READS_MAX) {
-        let reads = groups
-            .iter_mut()
-            .map(|it| async { it.units_over_quota = read_units_over_quota(node, &it.group).await });
+        let reads = groups.iter_mut().map(|it| async {
+            // A product that is off sale takes no room in a quota, and none of its units can be bought.
+            let now = now();
+            let is_offered =
+                |product: &ProductView| !has_ended(product, now) && product.status != ProductStatus::Draft;
+            let units = read_units_over_quota(node, &it.group, is_offered).await;
+            it.units_over_quota = units.map(|units| units + it.unoffered_units + it.closed_units);
+        });
         join_all(reads).await;
     }
 }
 
 async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
     let shard = ProductId::from(&group).shard(node.config.shard_count);
-    let units_over_quota = read_units_over_quota(&node, &group).await;
+    let units_over_quota = read_units_over_quota(&node, &group, |_| true).await;
     let queried_group = group.clone();
     let access_view = if node.replicas.serves_shard(shard) {
         node.replicas
@@ -215,15 +223,20 @@ async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTota
     (totals, ttl)
 }
 
-async fn read_units_over_quota(node: &Node, group: &GroupId) -> Option<u64> {
+async fn read_units_over_quota(
+    node: &Node,
+    group: &GroupId,
+    counts: impl Fn(&ProductView) -> bool,
+) -> Option<u64> {
     let shard = ProductId::from(group).shard(node.config.shard_count);
     let Ok(ShardResponse::Quotas(quotas)) =
         node.remote_cache.local_query(shard, Query::Quotas(group.clone())).await?
     else {
         return None;
     };
-    let available_of =
-        |id: &ProductId| node.product_cache.product(id).map_or(0, |product| product.stock.available);
+    let available_of = |id: &ProductId| {
+        node.product_cache.product(id).filter(|it| counts(it)).map_or(0, |product| product.stock.available)
+    };
     (!quotas.is_empty()).then(|| units_over_quota(&quotas, &available_of))
 }
 

@@ -105,7 +105,7 @@ async fn wait_for_differing_replicas(cluster: &Cluster, node: u64, count: u64) {
 }
 
 /// Simulates memory corruption (valid checksums, different content) in the log of a stopped node: adds one
-/// unit to the stock in the shard's last `PutProduct` command.
+/// unit to the stock in the shard's last `SaveProduct` command.
 async fn corrupt_stock_in_log(cluster: &Cluster, node: u64) {
     cluster.timeline.record(format!("alter the log of {node}"));
     let options = Options { segment_bytes: ClusterSettings::default().segment_bytes, ..Options::default() };
@@ -118,7 +118,7 @@ async fn corrupt_stock_in_log(cluster: &Cluster, node: u64) {
         .enumerate()
         .rev()
         .find_map(|(index, entry)| Some((index, with_extra_stock_unit(entry)?)));
-    let (index, altered) = altered.expect("log has a PutProduct command");
+    let (index, altered) = altered.expect("log has a SaveProduct command");
     let new_tail: Vec<Entry> = std::iter::once(altered).chain(entries[index + 1..].iter().cloned()).collect();
     shard_log.truncate_after(Some(entries[index - 1].log_id)).await.expect("truncation succeeds");
     let (sender, synced) = RaftTypes::oneshot();
@@ -135,7 +135,7 @@ fn with_extra_stock_unit(entry: &Entry) -> Option<Entry> {
         command => command,
     });
     let put = commands.find_map(|command| match command {
-        Command::PutProduct(put) => Some(put),
+        Command::SaveProduct(save) => Some(&mut save.put),
         _ => None,
     })?;
     put.terms.stock += 1;

@@ -57,13 +57,11 @@ async fn update_keeps_other_fields_and_put_reports_what_it_resets() {
     fixture.run_expecting("product update bell", 2, "nothing to update");
     fixture.run_expecting("product update bell --sku C --clear sku", 2, "conflicts");
 
-    let cli_output = fixture.run_expecting(
-        &format!("product put bell {PRODUCT_FLAGS}"),
-        0,
-        "was scheduled for 2130-01-01T09:00:00Z and is now open",
-    );
+    fixture.run_json("product update bell --hold-seconds 60");
+    let cli_output =
+        fixture.run_expecting(&format!("product put bell {PRODUCT_FLAGS}"), 0, "changed hold_seconds");
     assert!(
-        cli_output.stdout.contains("changed opens_at") && !cli_output.stdout.contains("changed sku"),
+        !cli_output.stdout.contains("changed opens_at") && !cli_output.stdout.contains("changed sku"),
         "{}",
         cli_output.stdout
     );

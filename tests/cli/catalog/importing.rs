@@ -30,7 +30,7 @@ async fn an_import_validates_first_and_can_be_repeated() {
         0,
         "7 created, 0 updated, 0 unchanged, 1 invalid",
     );
-    assert_eq!(fixture.run_json("product show winter-tent")["status"], "paused");
+    assert_eq!(fixture.run_json("product show winter-tent")["status"], "draft");
     assert_eq!(fixture.run_json(&import)["unchanged"], 7);
 
     let price_stock_and_status = || {

@@ -100,7 +100,11 @@ async fn draw_moves_until_it_closes_and_a_dry_run_then_fails_like_the_import() {
         "product put hat --sku HAT --name Hat --price 100 --currency EUR --stock 5 --payment external",
     );
 
-    fixture.run_expecting("product schedule --group cap --opens-at 2090-01-08T00:00Z", 0, "--draw-closes-at");
+    fixture.run_expecting(
+        "product schedule --group cap --opens-at 2090-01-08T00:00Z",
+        2,
+        "close the draw later",
+    );
     fixture.run_json("product schedule --group cap --opens-at now --draw-closes-at 'in 3s'");
     wait_until("the draw is committed", TIMEOUT, async || {
         fixture.run_json("draw status cap")["status"] == "committed"

@@ -25,6 +25,10 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::ExpectedRefunds => rules_8::expected_refunds(case).await,
         Feature::Clearances => rules_8::clearances(case).await,
         Feature::SafeDefaults => rules_8::safe_defaults(case).await,
+        Feature::SaleSchedules => rules_8::sale_schedules(case).await,
+        Feature::Drafts => rules_8::drafts(case).await,
+        Feature::PriceChanges => rules_8::price_changes(case).await,
+        Feature::TrialCodes => rules_8::trial_codes(case).await,
         _ => panic!("{feature:?} needs a case"),
     }
 }

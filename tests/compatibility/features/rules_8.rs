@@ -56,3 +56,29 @@ pub(super) async fn safe_defaults(case: &Case<'_>) {
     let gate = case.ok("PUT gates/~", json!({"origins": ["https://shop.example"], "max_active": 1})).await;
     case.expect(&gate["well_known_requests_per_minute"], json!([null, 600]));
 }
+
+pub(super) async fn sale_schedules(case: &Case<'_>) {
+    let opens_at = "2099-01-01T00:00:00.000Z";
+    case.ok("POST groups/~/schedule", json!({"opens_at": opens_at})).await;
+    assert_eq!(case.put_product("c", json!({})).await["opens_at"], opens_at);
+    assert_eq!(case.put_product("a", json!({})).await["opens_at"], opens_at);
+    case.expect(&case.put_product("a", json!({"opens_at": null})).await["opens_at"], json!([null, opens_at]));
+
+    case.ok("POST groups/~/schedule", json!({"opens_at": null})).await;
+    case.ok("POST groups/~/pause", EMPTY).await;
+    assert_eq!(case.put_product("d", json!({})).await["status"], "paused");
+}
+
+pub(super) async fn drafts(case: &Case<'_>) {
+    case.expect(&case.put_product("c", json!({"draft": true})).await["status"], json!(["paused", "draft"]));
+}
+
+pub(super) async fn price_changes(case: &Case<'_>) {
+    let change = json!({"price": {"amount": 990, "currency": "eur"}});
+    case.expect(&case.needs_upgrade("POST groups/~/prices", change).await["changed"], json!([null, 2]));
+}
+
+pub(super) async fn trial_codes(case: &Case<'_>) {
+    let set = case.needs_upgrade("PUT groups/~/code-sets/staff", json!({"trial": true})).await;
+    case.expect(&set["trial"], json!([null, true]));
+}

@@ -98,6 +98,7 @@ impl TestShard {
             lane_count: 1,
         };
         self.apply(Command::SaveProduct(Box::new(SaveProduct {
+            inherited: Default::default(),
             put: PutProduct { product: parse(id), terms, if_revision: None },
             details: ProductDetails { sku: sku.map(parse), ..ProductDetails::default() },
             paused: None,

@@ -667,7 +667,7 @@ export interface components {
             /** @description Must be true to treat addresses that differ only by a `+tag` or Gmail's dots as one, or false. */
             one_entry_per_mailbox?: boolean | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
+             * @description When the queue or the draw opens, or null for immediately. If it is omitted, it opens with the sale.
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
@@ -1642,6 +1642,8 @@ export interface components {
             skips_queue: boolean;
             /** @description Their stock, which can be about a second out of date. */
             stock: components["schemas"]["SalePageProductStock"][];
+            /** @description Whether the code allows to reserve before the sale opens. */
+            trial: boolean;
             /**
              * Format: int64
              * @description Null for no limit.
@@ -1704,6 +1706,8 @@ export interface components {
             /** @description Whether an order returns its use once it is refunded in full and all its units are back on sale. */
             reusable_after_refund: boolean;
             skips_queue: boolean;
+            /** @description Whether the codes allow to reserve before the sale opens. */
+            trial: boolean;
             unlocks: string[];
             /** Format: date-time */
             valid_from: string | null;
@@ -1711,7 +1715,7 @@ export interface components {
             valid_until: string | null;
         };
         /**
-         * @description The terms of a set of codes. It needs `skips_queue` or `unlocks`.
+         * @description The terms of a set of codes. It needs `skips_queue`, `unlocks` or `trial`.
          * @example {
          *       "max_uses": 1,
          *       "skips_queue": true
@@ -1727,6 +1731,8 @@ export interface components {
             reusable_after_refund?: boolean | null;
             /** @description Must be true to admit a code's holder ahead of the queue, or false. */
             skips_queue?: boolean | null;
+            /** @description Must be true to let staff reserve before the sale opens, or false. */
+            trial?: boolean | null;
             /** @description Must be a list of up to 1000 ids of the group's products that have `requires_code`. */
             unlocks?: string[];
             /**
@@ -2626,10 +2632,12 @@ export interface components {
             opens_at?: string;
             /** @description For operators, the link to the sale page, or only its path without `shop.url`. Omitted if there is no page. */
             page_url?: string;
+            /** @description With `state`, whether a pause keeps the sale from selling. A draw then still takes entries. Omitted if false. */
+            paused?: boolean;
             pickup: components["schemas"]["Pickup"] | null;
             /**
              * Format: int64
-             * @description The number of changes so far.
+             * @description The number of changes to the settings so far.
              */
             revision: number;
             /** @description With `state`, what to check before buyers come. Omitted if there is nothing, or the sale has ended. */
@@ -2664,7 +2672,7 @@ export interface components {
             warnings?: string[];
         };
         /**
-         * @description The result of a change to all products of a product group.
+         * @description The result of a change to a whole sale.
          * @example {
          *       "changed": 1,
          *       "group": "sample",
@@ -2731,7 +2739,7 @@ export interface components {
             /** @description The access mode. The default is `open`. */
             access?: components["schemas"]["AccessDescription"];
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, the default for the products, or null to never close.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
@@ -2741,7 +2749,7 @@ export interface components {
              */
             group: string;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", the default for the products and the queue or draw, or null to open immediately.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
@@ -2752,12 +2760,14 @@ export interface components {
                 /** @description Must be true to let buyers change their own reservations, or false. */
                 buyer_can_edit?: boolean | null;
                 /**
-                 * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
+                 * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to close with the sale.
                  * @example 2026-11-29T18:00:00Z
                  */
                 closes_at?: string | null;
                 /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs, or null. */
                 description?: string | null;
+                /** @description Must be true to keep the product off sale and from all buyers, or false to publish it. */
+                draft?: boolean | null;
                 /**
                  * Format: int64
                  * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external").
@@ -2769,7 +2779,7 @@ export interface components {
                 image_url?: string | null;
                 /**
                  * Format: int64
-                 * @description Must be an integer from 1 to 4294967295, or null for the default of 1.
+                 * @description Must be an integer from 1 to 4294967295, or null for the sale's limit, or else 1.
                  */
                 max_per_buyer?: number | null;
                 /**
@@ -2789,11 +2799,11 @@ export interface components {
                  */
                 offer_seconds?: number | null;
                 /**
-                 * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
+                 * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open as soon as the sale does.
                  * @example 2026-11-27T18:00:00Z
                  */
                 opens_at?: string | null;
-                /** @description Must be true to pause the sale or false to resume it. */
+                /** @description Must be true to pause the product or false to resume it. */
                 paused?: boolean | null;
                 /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
                 payment?: ("provider" | "external" | "none") | null;
@@ -2817,7 +2827,7 @@ export interface components {
                 /** @description Must be true to let buyers join a waitlist, or false. */
                 waitlist?: boolean | null;
             }[];
-            /** @description The settings. Their `max_per_buyer` is also the default for the products. */
+            /** @description The settings. Their `max_per_buyer` is also the limit of each product without its own. */
             settings?: components["schemas"]["GroupPatch"];
         };
         /**
@@ -2890,7 +2900,7 @@ export interface components {
              */
             products: number;
             /** @enum {string} */
-            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived" | "draft";
             stock: components["schemas"]["StockTotals"];
         };
         /** @description A group in the list of sales. */
@@ -2905,6 +2915,8 @@ export interface components {
             mode: "open" | "queue" | "draw";
             /** Format: date-time */
             opens_at?: string;
+            /** @description As in the group. */
+            paused?: boolean;
             /** @enum {string} */
             state:
                 | "on_sale"
@@ -2926,7 +2938,7 @@ export interface components {
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
         };
-        /** @description The sums over a group's products, including archived ones. */
+        /** @description The sums over a group's products. They leave out the available units that the sale no longer offers, or not yet. */
         GroupTotals: {
             /**
              * Format: int64
@@ -3157,7 +3169,7 @@ export interface components {
             /** @description Whether no unit is available or held. */
             sold_out: boolean;
             /** @enum {string} */
-            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived" | "draft";
             title: string;
         };
         /** @description How the shards' log time compares with the nodes' clocks. */
@@ -3803,6 +3815,20 @@ export interface components {
             /** @example usd */
             currency: string;
         };
+        /**
+         * @description One price for several products of a sale.
+         * @example {
+         *       "price": {
+         *         "amount": 4900,
+         *         "currency": "eur"
+         *       }
+         *     }
+         */
+        PriceChange: {
+            price: components["schemas"]["PriceDescription"];
+            /** @description The products to change. The default is all that are not archived. */
+            products?: string[];
+        };
         /** @description The gross price of one unit. */
         PriceDescription: {
             /**
@@ -3944,6 +3970,7 @@ export interface components {
          *         "version": 1
          *       },
          *       "description": null,
+         *       "draft": false,
          *       "hold_seconds": 600,
          *       "id": "sample",
          *       "image_url": null,
@@ -3982,6 +4009,8 @@ export interface components {
             current_stock: components["schemas"]["Stock"];
             /** @description The product's description, as plain text. */
             description?: string | null;
+            /** @description Whether the product is neither on sale nor shown to any buyer. */
+            draft: boolean;
             /** Format: int64 */
             hold_seconds: number;
             id: string;
@@ -3991,7 +4020,10 @@ export interface components {
              * @description The number of shards that share the stock.
              */
             lanes: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The product's own limit, or else its sale's, or else 1.
+             */
             max_per_buyer: number;
             /** Format: int64 */
             max_per_buyer_in_group?: number | null;
@@ -4026,7 +4058,7 @@ export interface components {
             revision: number;
             sku?: string | null;
             /** @enum {string} */
-            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived" | "draft";
             /**
              * Format: int64
              * @description The initial stock.
@@ -4112,12 +4144,14 @@ export interface components {
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to close with the sale.
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
             /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs, or null. */
             description?: string | null;
+            /** @description Must be true to keep the product off sale and from all buyers, or false to publish it. */
+            draft?: boolean | null;
             /**
              * Format: int64
              * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external").
@@ -4132,7 +4166,7 @@ export interface components {
             lanes?: number | null;
             /**
              * Format: int64
-             * @description Must be an integer from 1 to 4294967295, or null for the default of 1.
+             * @description Must be an integer from 1 to 4294967295, or null for the sale's limit, or else 1.
              */
             max_per_buyer?: number | null;
             /**
@@ -4152,11 +4186,11 @@ export interface components {
              */
             offer_seconds?: number | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open as soon as the sale does.
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
-            /** @description Must be true to pause the sale or false to resume it. */
+            /** @description Must be true to pause the product or false to resume it. */
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
@@ -4212,6 +4246,7 @@ export interface components {
          *             "version": 1
          *           },
          *           "description": null,
+         *           "draft": false,
          *           "hold_seconds": 600,
          *           "id": "sample",
          *           "image_url": null,
@@ -4260,12 +4295,14 @@ export interface components {
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to close with the sale.
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
             /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs, or null. */
             description?: string | null;
+            /** @description Must be true to keep the product off sale and from all buyers, or false to publish it. */
+            draft?: boolean | null;
             /**
              * Format: int64
              * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external").
@@ -4275,7 +4312,7 @@ export interface components {
             image_url?: string | null;
             /**
              * Format: int64
-             * @description Must be an integer from 1 to 4294967295, or null for the default of 1.
+             * @description Must be an integer from 1 to 4294967295, or null for the sale's limit, or else 1.
              */
             max_per_buyer?: number | null;
             /**
@@ -4295,11 +4332,11 @@ export interface components {
              */
             offer_seconds?: number | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open as soon as the sale does.
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
-            /** @description Must be true to pause the sale or false to resume it. */
+            /** @description Must be true to pause the product or false to resume it. */
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
@@ -5378,7 +5415,7 @@ export interface components {
             /** Format: int64 */
             revision: number;
             /** @enum {string} */
-            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived" | "draft";
         };
         /** @description The parts of a sale page that change during the sale. */
         SalePageStock: {
@@ -5458,12 +5495,12 @@ export interface components {
             /** @description The group's own shard, followed by those of further lanes. A product is on as many of them as it has lanes. */
             shards: components["schemas"]["SaleShard"][];
             /** @enum {string} */
-            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived" | "draft";
             /** @description The title of the sale page. Null if it has none, or the responding node has no replica of the group's shard. */
             title?: string | null;
         };
         /**
-         * @description The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps its current value.
+         * @description The times at which a sale opens and closes. An omitted field keeps its value.
          * @example {
          *       "closes_at": "2026-11-29T18:00:00Z",
          *       "opens_at": "2026-11-27T18:00:00Z"

@@ -77,6 +77,7 @@ export type Order = Schemas["Order"];
 export type OrderActivity = Schemas["OrderActivity"];
 export type OrderLine = Schemas["OrderLine"];
 export type ClearanceRequest = Schemas["ClearanceRequest"];
+export type PriceChange = Schemas["PriceChange"];
 export type OrderNote = Schemas["OrderNote"];
 export type OrderPatch = Schemas["OrderPatch"];
 export type Payment = Schemas["Payment"];

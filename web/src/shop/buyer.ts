@@ -108,6 +108,7 @@ export class Buyer extends BuyerState {
             if (first && !this.pending) {
                 const lines = [first, ...more].map(({ product_id, quantity }) => ({ product_id, quantity }));
                 const needsCode =
+                    sale.isTrial ||
                     lines.some(({ product_id }) => sale.item(product_id)?.isHidden) ||
                     (sale.mode === "queue" && sale.code.skipsQueue);
                 const units = more.length > 0 ? { lines } : { quantity: first.quantity };

@@ -52,7 +52,7 @@ class Sale {
     page: Shop | null = null;
     isMissing = false;
     isCancelled = false;
-    mode: ShopStock["mode"] = "open";
+    private publicMode: ShopStock["mode"] = "open";
     queue: QueueStatus | null = null;
     draw: Draw | null = null;
     hasCodes = false;
@@ -94,6 +94,18 @@ class Sale {
         return this.page?.sale;
     }
 
+    /** Whether a trial code lets this buyer in before the sale has opened. */
+    get isTrial(): boolean {
+        if (!this.code.check?.trial || this.code.problem) return false;
+        const isAhead = (time: string | null | undefined): boolean => !!time && until(time) > 0;
+        if (this.draw) return isAhead(this.draw.opens_at);
+        return isAhead(this.queue?.opens_at) || !!this.page?.products.every((it) => isAhead(it.opens_at));
+    }
+
+    get mode(): ShopStock["mode"] {
+        return this.isTrial ? "open" : this.publicMode;
+    }
+
     get allowsCarts(): boolean {
         return !!this.settings?.carts && this.items.length > 1;
     }
@@ -104,11 +116,13 @@ class Sale {
     }
 
     get items(): Item[] {
+        const { isTrial } = this;
         return this.products.flatMap((product) => {
             const stock = this.stock.get(product.id);
             if (!stock || (product.isHidden && !this.code.check)) return [];
             const { available, held } = stock;
-            const startsAt = product.opens_at && until(product.opens_at) > 0 ? product.opens_at : null;
+            const startsAt =
+                !isTrial && product.opens_at && until(product.opens_at) > 0 ? product.opens_at : null;
             let status: Item["status"] = startsAt ? "scheduled" : "open";
             // A product that has not opened may still get its stock.
             if (available === 0 && (!startsAt || stock.quota_full)) status = "sold_out";
@@ -239,7 +253,7 @@ class Sale {
             this.products = articles([...new Map(all.map((it) => [it.id, it])).values()]);
         }
         if (page !== this.page) applySettings(page);
-        Object.assign(this, { page, queue, draw, mode: stock.mode, hasCodes: !!stock.has_codes });
+        Object.assign(this, { page, queue, draw, publicMode: stock.mode, hasCodes: !!stock.has_codes });
         this.pollMs = stock.poll_after_seconds ? stock.poll_after_seconds * 1000 : LIVE_POLL_MS;
         // The node's pace covers neither hidden products, nor reads that failed.
         if (this.refetch.failures > 0 || unlocked.length > 0 || (code.text && !code.check))

@@ -74,8 +74,8 @@ fn check_draw_ends_later(shard: &Shard, mode: &AccessMode) -> Result<(), Refusal
 }
 
 impl Shard {
-    /// Call it after the product's opening has moved from `old`. An unopened queue with that time follows the last
-    /// public product that had it, so that the shuffle still happens when the crowd is there.
+    /// Before rules 8, call it after the product's opening has moved from `old`. An unopened queue with that time
+    /// follows the last public product that had it, so that the shuffle still happens when the crowd is there.
     pub(in crate::shard) fn move_queue_with(&mut self, product: StorageSlot, old: UnixMillis) {
         let Some((id, queue)) = self.queue_of(product) else { return };
         let moved = self.products.at(product);

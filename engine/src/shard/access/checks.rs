@@ -1,13 +1,14 @@
 //! What reservations, changes of products and erasures need from the lists.
 
-use super::lists::conflict_refusal;
+use super::lists::{conflict_refusal, has_presale, is_running};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::state::access::access_list::{AccessEntry, AccessKind};
 use crate::state::access::access_store::StockSupply;
 use crate::state::access::admitted_filter::AdmittedFilter;
+use crate::state::products::product::Product;
 use crate::types::access::{AccessConflict, AccessModeKind, DrawPhase, EntryStatus};
-use crate::types::{BuyerId, Refusal};
+use crate::types::{BuyerId, ConflictingStatus, Refusal};
 
 impl Shard {
     /// Refuses a reservation if the product is sold through a queue or a draw, unless the queue has admitted
@@ -48,12 +49,46 @@ impl Shard {
             .map_or(Ok(()), |phase| Err(conflict_refusal(AccessConflict::DrawPhase(phase))))
     }
 
+    /// Refuses to make a product a draft while buyers wait for a draw. They may have entered for it, and the proof
+    /// names no draft.
+    pub(in crate::shard) fn check_may_become_draft(&self, product: StorageSlot) -> Result<(), Refusal> {
+        match self.draw_of(product) {
+            Some((id, _)) if self.access.index(id).waiting.len() > 0 => {
+                Err(Refusal::Conflict(ConflictingStatus::DraftInDraw))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether no buyer can buy from the product's sale yet, or has a turn, so that a trial code passes nobody.
+    /// A draw that takes entries has opened, whatever its products' times are.
+    pub(in crate::shard) fn is_unopened(&self, product: StorageSlot) -> bool {
+        if let Some((_, draw)) = self.draw_of(product).filter(|(_, draw)| draw.is_current_access_mode) {
+            return draw.settings.opens_at > Some(self.now);
+        }
+
+        let queue = self.queue_of(product);
+        if queue.is_some_and(|(id, queue)| is_running(self, id, queue)) {
+            return false;
+        }
+        let is_behind_queue = queue.is_some_and(|(id, queue)| {
+            queue.settings.opens_at > Some(self.now)
+                && !has_presale(self, id, self.products.at(product).id.group())
+        });
+        let is_open = |it: &Product| {
+            let has_opened = it.terms.opens_at <= self.now && (*it.details.requires_code || !is_behind_queue);
+            has_opened && it.is_editable() && !it.details.extension.is_draft
+        };
+        !self.products.iter_same_group(product).any(is_open)
+    }
+
     /// Refuses to split a product's stock across shards ("lanes") if the product group has a queue or a draw.
     /// A queue or a draw controls only the units on its own shard.
     pub(in crate::shard) fn check_lanes_allowed(&self, group: &str) -> Result<(), Refusal> {
-        let oldest_product = self.products.oldest_in_group(group);
-        let is_open =
-            oldest_product.is_none_or(|product| self.access_mode_of(product) == AccessModeKind::Open);
+        let is_open = self
+            .sales
+            .find(group)
+            .is_none_or(|sale| self.access_mode_of(sale.first_product) == AccessModeKind::Open);
         if is_open { Ok(()) } else { Err(conflict_refusal(AccessConflict::Lanes)) }
     }
 

@@ -3,7 +3,7 @@
 
 use super::entries::{JoinPlan, must_remember};
 use super::lists::check_draw_open;
-use super::{access_mode, draw, draw_entrants, gate, queue, waitlist};
+use super::{access_mode, draw, draw_entrants, gate, queue, sale_times, waitlist};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
@@ -34,7 +34,7 @@ fn dispatch(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResul
 
     let product = match command {
         AccessCommand::SetMode { group, mode, force } => {
-            access_mode::set_access_mode(ctx.shard, group, mode, *force)?
+            sale_times::set_mode(ctx.shard, group, mode, *force)?
         }
         AccessCommand::ChangeQueue(group, patch) => access_mode::change_queue(ctx.shard, group, patch)?,
         AccessCommand::Admit { group, buyers, expires_at } => {

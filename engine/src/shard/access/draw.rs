@@ -64,7 +64,9 @@ pub(super) fn run_due_step(shard: &mut Shard, id: AccessListId) -> bool {
                 let units = if product.archived || product.frozen { 0 } else { product.stock.available };
                 (slot, (units, units))
             };
-            let stock = shard.products.group_slots(&draw.group).into_iter().map(closing_stock_of).collect();
+            let slots = shard.products.group_slots(&draw.group).into_iter();
+            let published = slots.filter(|&slot| !shard.products.at(slot).details.extension.is_draft);
+            let stock = published.map(closing_stock_of).collect();
             shard.access.change_draw(id, |draw| {
                 draw.progress.phase = DrawPhase::Closed;
                 draw.stock = stock;

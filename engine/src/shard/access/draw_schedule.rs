@@ -62,7 +62,7 @@ impl Shard {
     /// Returns a conflict that says that the draw is closed.
     pub fn check_draw_change(&self, command: &Command, wall_clock: UnixMillis) -> Result<(), Refusal> {
         let Some((group, new_closing)) = draw_change(command.unrecorded()) else { return Ok(()) };
-        let draw = self.products.oldest_in_group(group).and_then(|product| self.draw_of(product));
+        let draw = self.sales.find(group).and_then(|sale| self.draw_of(sale.first_product));
         // Not `draw_postponed_by`: its other conditions can become true before the command is applied.
         match draw.map(|(_, draw)| draw.settings.closes_at) {
             Some(closes_at)

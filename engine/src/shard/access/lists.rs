@@ -14,6 +14,17 @@ pub(super) fn conflict_refusal(conflict: AccessConflict) -> Refusal {
     Refusal::Conflict(ConflictingStatus::Access(conflict))
 }
 
+pub(super) fn has_presale(shard: &Shard, queue: AccessListId, group: &str) -> bool {
+    !shard.access.index(queue).admitted.is_empty()
+        || shard.codes.sets_of_group(group).any(|set| set.terms.skips_queue && !set.terms.extension.is_trial)
+}
+
+/// Returns whether the queue has opened and has given buyers their places, which a new opening would take from them.
+pub(super) fn is_running(shard: &Shard, id: AccessListId, queue: &QueueRecord) -> bool {
+    let has_places = shard.access.index(id).waiting.len() > 0 || queue.admission_slots.active_count > 0;
+    has_places && queue.settings.opens_at <= Some(shard.now)
+}
+
 impl Shard {
     /// Stores a list as the current queue or draw of its group, or as the current waitlist of its product.
     /// Returns the list that it replaces.
@@ -94,7 +105,7 @@ impl Shard {
     }
 
     pub(super) fn any_product_of_group(&self, group: &GroupId) -> Result<StorageSlot, Refusal> {
-        self.products.oldest_in_group(group).ok_or(Refusal::NotFound)
+        self.sales.find(group).map(|sale| sale.first_product).ok_or(Refusal::NotFound)
     }
 
     /// Returns when the product was archived or closed, if it was.
@@ -106,12 +117,12 @@ impl Shard {
 
     pub(super) fn update_supply(&mut self, slot: StorageSlot) {
         let product = self.products.at(slot);
-        let is_on_sale = self.now >= product.terms.opens_at && !product.paused && !product.frozen;
+        let is_on_sale = self.now >= product.terms.opens_at && !product.is_paused() && !product.frozen;
         let is_quota_sold =
             self.has(Feature::QuotaSellOut) && product.quota_room.is_some_and(|room| room.unsold == 0);
         let supply = if self.sale_ended_at(slot).is_some() {
             StockSupply::SaleEnded
-        } else if *product.details.requires_code {
+        } else if !product.details.is_public() {
             StockSupply::SoldOut
         } else if is_on_sale && !self.is_paused() && product.room().available > self.units_owed(slot) {
             StockSupply::Available

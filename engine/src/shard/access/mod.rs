@@ -26,10 +26,12 @@ mod gate_views;
 mod lists;
 mod queue;
 mod queue_state;
+mod sale_times;
 mod views;
 mod waitlist;
 
 pub(super) use access_mode::{check_first_mode, replace_access_mode};
 pub(super) use commands::run_command;
 pub(super) use draw_schedule::move_draw;
+pub(super) use sale_times::{fit_to_sale, follow_sale};
 pub use views::DrawSnapshot;

@@ -71,7 +71,7 @@ impl Shard {
             return Err(Refusal::Invalid(InvalidField::Quantity));
         }
         let slot = self.find_product(product)?;
-        if *self.products.at(slot).details.requires_code { Err(Refusal::NotFound) } else { Ok(slot) }
+        if self.products.at(slot).details.is_public() { Ok(slot) } else { Err(Refusal::NotFound) }
     }
 
     /// Refuses if the sale has ended, or if `quantity` would exceed the buyer's purchase limits.

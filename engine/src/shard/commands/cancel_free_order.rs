@@ -13,8 +13,8 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrde
     let slot = ctx.shard.find_order(command.order, command.buyer.as_ref()).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     let order = ctx.shard.orders.at(slot);
-    let sale = ctx.shard.sales.get(ctx.shard.products.at(order.product).id.group());
-    if order.amount > 0 || !sale.is_some_and(|sale| sale.settings.buyers_cancel_free_orders) {
+    let settings = ctx.shard.sale_of(order.product).settings();
+    if order.amount > 0 || !settings.is_some_and(|settings| settings.buyers_cancel_free_orders) {
         return Err(Refusal::Conflict(ConflictingStatus::OrderNotCancellable));
     }
     if order.can_be_withdrawn() {

@@ -60,8 +60,9 @@ pub(super) fn needed_code(shard: &Shard, hold: &Reservation, lines: &[Line]) -> 
             .slot_of(&line.product)
             .is_some_and(|slot| *shard.products.at(slot).details.requires_code)
     };
-    let skips_queue = shard.codes.set(code.set).is_some_and(|set| set.terms.skips_queue);
-    (skips_queue || lines.iter().any(is_hidden)).then_some(code)
+    let is_for_all =
+        shard.codes.set(code.set).is_some_and(|set| set.terms.skips_queue || set.terms.extension.is_trial);
+    (is_for_all || lines.iter().any(is_hidden)).then_some(code)
 }
 
 /// Frees the units and the code that the hold has and `edited` has not. The caller then stores `edited`.

@@ -2,9 +2,11 @@
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::shard::shared::product::archive;
-use crate::types::ProductId;
+use crate::shard::shared::product::{self, ProductEdit, archive};
+use crate::shard::shared::sale_terms;
 use crate::types::command::StatusChange;
+use crate::types::sale::SaleSchedule;
+use crate::types::{GroupId, ProductId};
 
 pub(in crate::shard) fn run(
     ctx: &mut ApplyContext<'_>,
@@ -27,9 +29,18 @@ pub(in crate::shard) fn run(
         }
     } else if product.archived || product.frozen {
         return product_edit::refuse_with_status_conflict(ctx, slot);
-    } else if product.paused != should_pause {
-        ctx.shard.products.mark_for_lane_sync_mut(slot).paused = should_pause;
-        ctx.emit_product_event(slot);
+    } else {
+        let mut edit = ProductEdit { paused: should_pause, ..ProductEdit::of(product) };
+        edit.details.extension.is_draft &= should_pause;
+        if let Some(group) = GroupId::new(product_id.group()).ok().filter(|_| !should_pause) {
+            if product.details.extension.is_draft {
+                sale_terms::publish(ctx.shard, &group, &mut edit)?;
+            } else if ctx.shard.is_only_product(&group, slot) {
+                let schedule = SaleSchedule { is_paused: false, ..ctx.shard.sale_of(slot).schedule() };
+                ctx.shard.set_schedule(&group, schedule);
+            }
+        }
+        product::edit(ctx, slot, edit);
     }
     product_edit::product_result(ctx, slot, false)
 }

@@ -219,7 +219,7 @@ fn included_tax(
         Some(_) => command.included_tax.map(Tax::stated),
         None => hold.optional.sale().tax.filter(|tax| *tax.source == TaxSource::Stated),
     };
-    let rates = shard.sales.rates(|| shard.products.at(hold.product_slot).id.group());
+    let rates = shard.rates_of(hold.product_slot);
     let applies = shard.has(Feature::IncludedTax)
         && at_rate.rate > 0
         && rates.is_some_and(|rates| rates.is_tax_included)

@@ -2,9 +2,7 @@
 
 use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::types::{
-    CommandSuccess, ConflictingStatus, InvalidField, ProductDetails, ProductId, Refusal, SaleTerms,
-};
+use crate::types::{CommandSuccess, ConflictingStatus, InvalidField, ProductId, Refusal};
 
 /// Finds a product to edit. A product's stock may be split across shards into shares called lanes. Only the
 /// shard that holds lane 0 accepts edits.
@@ -37,33 +35,6 @@ pub(super) fn check_revision(
     } else {
         Ok(())
     }
-}
-
-/// Updates a product and emits an event, if anything differs. If `details` or `paused` is `None`, that field
-/// keeps its value. Returns whether the product changed.
-pub(super) fn edit(
-    ctx: &mut ApplyContext<'_>,
-    slot: StorageSlot,
-    terms: &SaleTerms,
-    details: Option<&ProductDetails>,
-    paused: Option<bool>,
-) -> bool {
-    let product = ctx.shard.products.at(slot);
-    let details = details.unwrap_or(&product.details).clone();
-    let paused = paused.unwrap_or(product.paused);
-    let is_revised = product.terms != *terms || *product.details != details;
-    if !is_revised && product.paused == paused {
-        return false;
-    }
-    ctx.shard.products.clear_sale_timers(slot);
-    let product = ctx.shard.products.mark_for_lane_sync_mut(slot);
-    product.paused = paused;
-    if is_revised {
-        product.revise(terms.clone(), details);
-    }
-    ctx.shard.products.set_sale_timers(slot, ctx.now());
-    ctx.emit_product_event(slot);
-    true
 }
 
 pub(super) fn refuse_with_status_conflict(ctx: &ApplyContext<'_>, product: StorageSlot) -> HandlerResult {

@@ -4,6 +4,7 @@
 use super::{InvalidTransition, TransitionResult};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::context::ApplyContext;
+use crate::shard::shared::returns;
 use crate::state::orders::saga::PaymentStage;
 use crate::types::ProviderErrorCode;
 use crate::types::marks::PaymentMarks;
@@ -43,6 +44,10 @@ impl ApplyContext<'_> {
                     payment.set_stage(PaymentStage::Captured)
                 });
                 self.set_capture_status(slot, CaptureStatus::Captured, uncaptured_amount);
+                let order = self.shard.reservations.at(slot).order_slot;
+                if order != NO_SLOT {
+                    returns::end_trial(self, order);
+                }
             }
             PaymentStage::Captured | PaymentStage::Compensating => {}
             PaymentStage::Cancelling

@@ -1,5 +1,6 @@
 //! Activates a state machine version.
 
+use super::sale_terms;
 use crate::shard::Shard;
 use crate::types::Feature;
 
@@ -13,6 +14,9 @@ pub(in crate::shard) fn activate(shard: &mut Shard, version: u16) {
     }
     shard.state_machine_version = old_version.max(version);
 
+    if activates(Feature::SaleSchedules) {
+        sale_terms::migrate(shard);
+    }
     if activates(Feature::GateTurns) {
         // A visitor whom only the stock kept waiting can be admitted now.
         shard.reschedule_all_access_lists();

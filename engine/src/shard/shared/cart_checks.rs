@@ -8,6 +8,7 @@ use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::lines::Lines;
 use crate::state::access::access_codes::{CodeUse, index_hash};
+use crate::state::products::product::Product;
 use crate::types::access::AccessModeKind;
 use crate::types::access_code::CodeProblem;
 use crate::types::command::{ReservationAttempt, Reserve};
@@ -28,12 +29,12 @@ pub(in crate::shard) fn validate(shard: &Shard, cart: &Reserve) -> Result<Storag
         return Err(Refusal::Invalid(InvalidField::Lines));
     }
     if !shard.allows_carts(group) {
-        shard.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
+        shard.sales.find(group).ok_or(Refusal::NotFound)?;
         return Err(Refusal::Conflict(ConflictingStatus::CartsDisabled));
     }
     let find = |index, id: &ProductId| {
         let is_visible =
-            |&slot: &_| !*shard.products.at(slot).details.requires_code || is_unlocked(shard, cart, id);
+            |&slot: &_| shard.products.at(slot).details.is_public() || is_unlocked(shard, cart, slot);
         shard.products.slot_of(id).filter(is_visible).ok_or_else(|| name_line(cart, index, Refusal::NotFound))
     };
     let first = find(0, &cart.product)?;
@@ -41,10 +42,17 @@ pub(in crate::shard) fn validate(shard: &Shard, cart: &Reserve) -> Result<Storag
     Ok(first)
 }
 
-/// Returns whether the request's code is for `product`, even if it cannot be used now.
-pub(in crate::shard) fn is_unlocked(shard: &Shard, request: &Reserve, product: &ProductId) -> bool {
-    let code = request.code().and_then(|hash| shard.find_code(product.group(), hash));
-    code.is_some_and(|(_, set)| set.terms.unlocks.contains(product))
+/// Returns whether the request's code is for `product`, even if it cannot be used now. No code is for a draft.
+pub(in crate::shard) fn is_unlocked(shard: &Shard, request: &Reserve, product: StorageSlot) -> bool {
+    let Product { id, details, .. } = shard.products.at(product);
+    let code = request.code().and_then(|hash| shard.find_code(id.group(), hash));
+    !details.extension.is_draft && code.is_some_and(|(_, set)| set.terms.unlocks.contains(id))
+}
+
+/// Returns whether the request's code lets it try `product` before the opening, if it can be used now.
+fn is_trial(shard: &Shard, request: &Reserve, product: StorageSlot) -> bool {
+    let code = request.code().and_then(|hash| shard.find_code(request.product.group(), hash));
+    code.is_some_and(|(_, set)| set.terms.extension.is_trial) && shard.is_unopened(product)
 }
 
 /// Returns the lines of a request whose products exist.
@@ -123,7 +131,12 @@ pub(in crate::shard) fn check_reservable(
     let mut claims = Claims::new();
     claims.extend(code.map(|(code, room)| LimitClaim { hash: index_hash(&code.hash), units: 1, room }));
     for (index, &line) in lines.iter().enumerate() {
-        claim_line(shard, line, &lines, buyer, &mut claims).map_err(|it| name_line(request, index, it))?;
+        let opening = match is_trial(shard, request, line.0) {
+            true => checks::check_not_stopped(shard, shard.products.at(line.0)),
+            false => checks::check_sale_open(shard, line.0),
+        };
+        let result = opening.and_then(|()| claim_line(shard, line, &lines, buyer, &mut claims));
+        result.map_err(|it| name_line(request, index, it))?;
     }
     lines.iter().try_for_each(|&(slot, _)| checks::check_conflicts(shard, attempt, slot, has_charges))?;
 
@@ -144,12 +157,26 @@ pub(in crate::shard) fn check_access(
     lines: &[(StorageSlot, u32)],
 ) -> Result<Option<(CodeUse, u64)>, Refusal> {
     let code = request.code().map(|hash| shard.find_code(request.product.group(), hash));
-    let is_hidden = |&(slot, _): &(StorageSlot, u32)| *shard.products.at(slot).details.requires_code;
+    let needs_code = |&(slot, _): &(StorageSlot, u32)| {
+        *shard.products.at(slot).details.requires_code || is_trial(shard, request, slot)
+    };
+
+    // A guess at a trial code must count as a wrong code. Behind a queue, it does anyway.
+    let is_too_early = |&(slot, _): &(StorageSlot, u32)| {
+        shard.now < shard.products.at(slot).terms.opens_at
+            || (shard.is_sold_by_draw(slot) && shard.is_unopened(slot))
+    };
+    if matches!(code, Some(None))
+        && lines.iter().any(is_too_early)
+        && shard.codes.sets_of_group(request.product.group()).any(|set| set.terms.extension.is_trial)
+    {
+        return Err(Refusal::Code(CodeProblem::Unknown));
+    }
 
     // A hidden product is not sold through the queue, which admits nobody once the others are sold out.
     let admission = lines
         .iter()
-        .find(|line| !is_hidden(line))
+        .find(|line| !needs_code(line))
         .map(|&(slot, _)| shard.check_admitted(slot, &request.buyer));
     let skips_queue = match (admission, code) {
         (None | Some(Ok(())), _) => false,
@@ -164,7 +191,7 @@ pub(in crate::shard) fn check_access(
         (Some(Err(refusal)), _) => return Err(refusal),
     };
 
-    let Some((code, set)) = code.flatten().filter(|_| skips_queue || lines.iter().any(is_hidden)) else {
+    let Some((code, set)) = code.flatten().filter(|_| skips_queue || lines.iter().any(needs_code)) else {
         return Ok(None);
     };
     if let Some(problem) = shard.code_problem(code, &set.terms) {
@@ -182,7 +209,6 @@ fn claim_line(
     buyer: BuyerLookup,
     claims: &mut Claims,
 ) -> Result<(), Refusal> {
-    checks::check_sale_open(shard, product)?;
     let allowance = checks::check_product_allowance(shard, units, product, buyer.slot)?;
     checks::check_article_limit(shard, product, buyer.slot, lines)?;
     let total_units = lines.iter().map(|&(_, quantity)| quantity).sum();

@@ -10,3 +10,5 @@ pub(super) mod product;
 pub(super) mod refund;
 pub(super) mod reservation_checks;
 pub(super) mod reserve;
+pub(super) mod returns;
+pub(super) mod sale_terms;

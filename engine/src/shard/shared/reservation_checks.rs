@@ -58,7 +58,7 @@ pub(in crate::shard) fn find_product(
 
     let slot = shard.products.find(hash_key, &command.product).ok_or(Refusal::NotFound)?;
     let Product { terms, lane, details, .. } = shard.products.at(slot);
-    if *details.requires_code && !cart_checks::is_unlocked(shard, command, &command.product) {
+    if !details.is_public() && !cart_checks::is_unlocked(shard, command, slot) {
         return Err(Refusal::NotFound);
     }
 
@@ -213,11 +213,19 @@ pub(in crate::shard) fn check_expected_amount(expected: u64, amount: u64) -> Res
 #[inline(always)]
 pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> Result<(), Refusal> {
     let product = shard.products.at(product);
-    let terms = &product.terms;
-    if shard.now < terms.opens_at {
-        return Err(Refusal::SaleNotStarted { opens_at: terms.opens_at });
+    if product.details.extension.is_draft {
+        return Err(Refusal::NotFound);
     }
-    if product.paused || product.frozen || shard.is_paused() {
+    if shard.now < product.terms.opens_at {
+        return Err(Refusal::SaleNotStarted { opens_at: product.terms.opens_at });
+    }
+    check_not_stopped(shard, product)
+}
+
+#[inline(always)]
+pub(in crate::shard) fn check_not_stopped(shard: &Shard, product: &Product) -> Result<(), Refusal> {
+    let terms = &product.terms;
+    if product.is_paused() || product.frozen || shard.is_paused() {
         return Err(Refusal::SalePaused);
     }
     if product.archived || terms.closes_at.is_some_and(|closes_at| shard.now >= closes_at) {

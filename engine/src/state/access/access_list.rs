@@ -87,6 +87,8 @@ extension! {
     pub(crate) struct QueueExtension {
         /// Recorded from rules 5, and not for a gate.
         1 => pub(crate) created_at: UnixMillis,
+        /// Whether the queue was given no opening of its own. `settings.opens_at` is then the sale's.
+        2 => pub(crate) follows_sale: bool,
     }
 }
 

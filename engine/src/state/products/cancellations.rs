@@ -1,11 +1,10 @@
-//! The cancelled sales, and an index of the work that is left for each.
+//! A sale's cancellation, and an index of the work that is left for each cancelled sale.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::cancellation::AttentionReason;
 use crate::types::limits::CANCELLATION_REFUNDS_MAX;
 use crate::types::operator::Activity;
@@ -53,29 +52,12 @@ pub(crate) enum RecordId {
     Order(OrderId),
 }
 
-/// By group number, and shared copy-on-write with snapshots.
-pub(crate) type CancellationRecords = Arc<BTreeMap<u32, Cancellation>>;
-
 #[derive(Default)]
 pub(crate) struct Cancellations {
-    pub(crate) records: CancellationRecords,
+    /// By group number. Every cancelled sale has an entry.
     pub(crate) work: BTreeMap<u32, Work>,
     /// The records whose entry in `work` may be outdated, with their group numbers. It is empty between batches.
     pub(crate) changed: Vec<(u32, RecordId)>,
     /// The groups that can take a step. Group numbers can differ between replicas, so they are ordered by name.
     pub(crate) ready: BTreeMap<GroupId, u32>,
-}
-
-impl Cancellations {
-    #[inline]
-    pub(crate) fn get(&self, group_number: u32) -> Option<&Cancellation> {
-        self.records.get(&group_number)
-    }
-
-    /// Adds or replaces a record, and returns whether it replaced one.
-    pub(crate) fn put(&mut self, group_number: u32, new: Cancellation, state_hash: &mut DigestSum) -> bool {
-        state_hash.add(new.digest());
-        let old = Arc::make_mut(&mut self.records).insert(group_number, new);
-        old.inspect(|old| state_hash.subtract(old.digest())).is_some()
-    }
 }

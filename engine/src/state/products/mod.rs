@@ -1,10 +1,10 @@
-//! Products and their groups: stock, quotas, settings, cancelled sales and statistics.
+//! Sales and their products: stock, quotas, cancellations and statistics.
 
 pub(crate) mod cancellations;
 pub(crate) mod product;
 pub(crate) mod quotas;
 pub(crate) mod reports;
-pub(crate) mod sale_settings;
+pub(crate) mod sales;
 pub(crate) mod sales_stats;
 pub(crate) mod stock;
 pub(crate) mod stock_lane;

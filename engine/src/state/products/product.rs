@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::reports::Demand;
+use super::sales::Sales;
 use super::stock::{self, StockCounter};
 use super::stock_lane::Lane;
 use crate::codec::OmittedIfDefault;
@@ -15,19 +16,23 @@ use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::quota::QuotaRoom;
 use crate::types::view::ProductView;
 use crate::types::{
-    ConflictingStatus, GroupId, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
-    UnixMillis,
+    ConflictingStatus, GroupId, OwnTerms, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms,
+    Stock, UnixMillis,
 };
 
 #[derive(Clone)]
 pub(crate) struct Product {
     pub(crate) id: ProductId,
     pub(crate) terms: SaleTerms,
+    pub(crate) own_terms: OwnTerms,
     pub(crate) details: OmittedIfDefault<ProductDetails>,
     pub(crate) revision: u64,
     pub(crate) stock: Stock,
     pub(crate) created_at: UnixMillis,
+    /// The product's own pause. In a lane other than 0, it includes the sale's.
     pub(crate) paused: bool,
+    /// Kept beside the product, so that an attempt need not read its sale.
+    pub(crate) is_sale_paused: bool,
     /// Whether the shard took the product off sale after an invariant violation.
     pub(crate) frozen: bool,
     pub(crate) archived: bool,
@@ -80,12 +85,14 @@ impl Product {
             details: OmittedIfDefault::default(),
             id,
             terms,
+            own_terms: OwnTerms::default(),
             lane: None,
             quota_room: None,
             demand: Demand::default(),
             revision: 1,
             created_at: now,
             paused: false,
+            is_sale_paused: false,
             frozen: false,
             archived: false,
             archived_at: None,
@@ -129,12 +136,24 @@ impl Product {
         QuotaRoom::of_product(&self.stock, self.quota_room)
     }
 
+    #[inline(always)]
+    pub(crate) fn is_paused(&self) -> bool {
+        self.paused || self.is_sale_paused
+    }
+
+    /// Returns whether the product's terms can still change.
+    pub(crate) fn is_editable(&self) -> bool {
+        !self.archived && !self.frozen
+    }
+
     pub(crate) fn status(&self, now: UnixMillis) -> ProductStatus {
         if self.archived {
             ProductStatus::Archived
         } else if self.frozen {
             ProductStatus::Frozen
-        } else if self.paused {
+        } else if self.details.extension.is_draft {
+            ProductStatus::Draft
+        } else if self.is_paused() {
             ProductStatus::Paused
         } else if self.terms.closes_at.is_some_and(|closes_at| now >= closes_at) {
             ProductStatus::Closed
@@ -162,11 +181,13 @@ impl Product {
         let &Product {
             ref id,
             ref terms,
+            own_terms,
             ref details,
             revision,
             stock,
             created_at,
             paused: _,
+            is_sale_paused: _,
             frozen: _,
             archived: _,
             archived_at: _,
@@ -188,6 +209,7 @@ impl Product {
             status: self.status(now),
             quota_room: OmittedIfDefault(quota_room),
             stock,
+            own_terms,
             created_at,
         }
     }
@@ -202,11 +224,13 @@ impl Product {
         let &Product {
             id: _,
             terms: _,
+            own_terms,
             details: _,
             revision,
             stock,
             created_at,
             paused,
+            is_sale_paused: _,
             frozen,
             archived,
             archived_at,
@@ -224,6 +248,7 @@ impl Product {
         let mixer = numbers.into_iter().fold(DigestMixer::new(DigestKind::Product), DigestMixer::mix_u64);
         let mixer = archived_at.map_or(mixer, |time| mixer.mix_u64(time.0));
         let mixer = if extension.shortfall > 0 { mixer.mix_encoded(&extension) } else { mixer };
+        let mixer = if own_terms == OwnTerms::default() { mixer } else { mixer.mix_encoded(&own_terms) };
         let Demand { refused, sold_out } = demand;
         let mixer = if refused > 0 { mixer.mix_u64(refused) } else { mixer };
         let mixer = sold_out.map_or(mixer, |(time, sold)| mixer.mix_u64(time.0).mix_u64(sold));
@@ -245,8 +270,8 @@ pub(crate) struct Products {
     records: PagedSlab<Product>,
     id_hash_index: HashIndex,
     by_id: BTreeMap<ProductId, StorageSlot>,
-    /// Each group's number and oldest product.
-    groups: BTreeMap<String, (u32, StorageSlot)>,
+    /// The [`ProductId::without_case`] of each id that differs from it.
+    uppercase_ids: BTreeSet<String>,
     sale_timers: BTreeSet<(UnixMillis, ProductId)>,
     /// The products that changed since the last [`Products::flush_digests`].
     stale_digest_slots: Vec<StorageSlot>,
@@ -255,6 +280,8 @@ pub(crate) struct Products {
     /// The groups that have or had a queue, a draw or a waitlist.
     groups_with_access_lists: BTreeSet<u32>,
     groups_with_lanes: BTreeSet<u32>,
+    /// The groups in which a product may have [`SaleTerms::max_per_buyer_in_group`].
+    groups_with_limits: BTreeSet<u32>,
     /// The products that changed and belong to a group in `groups_with_access_lists`. A change may let
     /// waiting buyers proceed, so the group's queue, draw or waitlist must be checked again.
     access_recheck_slots: Vec<StorageSlot>,
@@ -265,6 +292,10 @@ pub(crate) struct Products {
 impl Products {
     pub(crate) fn len(&self) -> usize {
         self.records.len()
+    }
+
+    pub(crate) fn next_slot(&self) -> StorageSlot {
+        StorageSlot::try_from(self.len()).unwrap_or(StorageSlot::MAX)
     }
 
     /// Finds a product by id. Skips hashing and lookup for the product that changed last.
@@ -340,12 +371,20 @@ impl Products {
         Ok(())
     }
 
-    /// Adds a product. Its id must be unused.
-    pub(crate) fn add(&mut self, hash_key: &[u8; 16], mut product: Product) -> StorageSlot {
+    /// Adds a product, and its sale if it is the first. Its id must be unused.
+    pub(crate) fn add(
+        &mut self,
+        hash_key: &[u8; 16],
+        mut product: Product,
+        sales: &mut Sales,
+    ) -> StorageSlot {
         debug_assert!(self.slot_of(&product.id).is_none(), "a product id is stored once");
 
         product.id_hash = hashing::hash_text(hash_key, &product.id);
-        product.group_number = self.find_or_add_group(product.id.group());
+        product.group_number = sales.find_or_add(product.id.group(), self.next_slot());
+        product.is_sale_paused = sales.at(product.group_number).schedule().is_paused;
+        self.note_group_limit(product.group_number, &product.terms);
+        self.uppercase_ids.extend(Some(product.id.without_case()).filter(|id| **id != *product.id));
         let has_access_lists = self.groups_with_access_lists.contains(&product.group_number);
         product.tracking = ChangeTracking {
             is_digest_stale: true,
@@ -362,6 +401,24 @@ impl Products {
         self.unreported_slots.push(slot);
         self.access_recheck_slots.extend(has_access_lists.then_some(slot));
         slot
+    }
+
+    /// Returns whether a product of the same group has `id` in any letter case.
+    pub(crate) fn has_similar_id(&self, id: &ProductId) -> bool {
+        let id = id.without_case();
+        self.by_id.contains_key(&*id) || self.uppercase_ids.contains(&id)
+    }
+
+    pub(crate) fn note_group_limit(&mut self, group_number: u32, terms: &SaleTerms) {
+        self.groups_with_limits.extend(terms.max_per_buyer_in_group.and(Some(group_number)));
+    }
+
+    /// Returns the highest limit over the group that one of its products has. A buyer who takes that product last
+    /// passes the others.
+    pub(crate) fn limit_over_group(&self, member: StorageSlot) -> Option<u32> {
+        self.groups_with_limits.get(&self.at(member).group_number)?;
+        let products = self.iter_same_group(member).filter(|product| !product.archived);
+        products.filter_map(|product| product.terms.max_per_buyer_in_group).max()
     }
 
     /// Marks the group of the product in `slot` as having access lists.
@@ -469,12 +526,21 @@ impl Products {
         group.products_in(&self.by_id, None).copied().collect()
     }
 
+    /// Iterates over the products of a group that can still change, in id order.
+    pub(crate) fn editable_in<'a>(
+        &'a self,
+        group: &'a GroupId,
+    ) -> impl Iterator<Item = (StorageSlot, &'a Product)> {
+        let products = group.products_in(&self.by_id, None).map(|&slot| (slot, self.at(slot)));
+        products.filter(|(_, product)| product.is_editable())
+    }
+
     /// Iterates over the products that share a group with the product in `slot`, including that product.
     pub(crate) fn iter_same_group(&self, slot: StorageSlot) -> impl Iterator<Item = &Product> {
         self.same_group_slots(slot).into_iter().map(|slot| self.at(slot))
     }
 
-    fn same_group_slots(&self, slot: StorageSlot) -> Vec<StorageSlot> {
+    pub(crate) fn same_group_slots(&self, slot: StorageSlot) -> Vec<StorageSlot> {
         // If the product id starts with a dot, its group name is empty and not a valid `GroupId`. Scan all
         // products in that case.
         let group = GroupId::new(self.at(slot).id.group()).ok();
@@ -484,11 +550,6 @@ impl Products {
         )
     }
 
-    /// Returns the group's oldest product.
-    pub(crate) fn oldest_in_group(&self, group: &str) -> Option<StorageSlot> {
-        self.groups.get(group).map(|&(_, first)| first)
-    }
-
     /// Returns the products of a group by scanning all products.
     fn scan_group_slots(&self, group_number: u32) -> Vec<StorageSlot> {
         self.snapshot().slots_where(|product| product.group_number == group_number)
@@ -496,18 +557,6 @@ impl Products {
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Product> {
         self.records.snapshot()
-    }
-
-    /// Returns the number of the group `name`, creating the group if needed. A new group records the next
-    /// free slot as its oldest product, so the caller must insert that product next.
-    fn find_or_add_group(&mut self, name: &str) -> u32 {
-        if let Some(&(group, _)) = self.groups.get(name) {
-            return group;
-        }
-        let [group, next_slot] =
-            [self.groups.len(), self.len()].map(|len| u32::try_from(len).unwrap_or(u32::MAX));
-        self.groups.insert(name.to_owned(), (group, next_slot));
-        group
     }
 }
 

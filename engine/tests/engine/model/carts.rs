@@ -197,7 +197,12 @@ pub(crate) fn set_up_commands(payment_mode: PaymentMode) -> Vec<Command> {
             ..ProductDetails::default()
         };
         let put = PutProduct { product: product_id(product), terms, if_revision: None };
-        commands.push(Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })));
+        commands.push(Command::SaveProduct(Box::new(SaveProduct {
+            put,
+            details,
+            inherited: Default::default(),
+            paused: None,
+        })));
     }
     let settings = SaleSettings { allows_carts: true, ..SaleSettings::default() };
     commands.push(Command::SetSale(Box::new(SetSale { group: parse_valid("x"), settings, if_revision: 0 })));

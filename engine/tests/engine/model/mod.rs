@@ -19,8 +19,8 @@
 //!
 //! Sale settings, withdrawals and sign-ins have small models of their own, in `sale`. Carts, quotas and access codes
 //! share one in `carts`, and cancellations, corrections and the activity log one in `after_sale`. `whole_sales` covers the
-//! creation of a sale and its limit. `together` mixes these
-//! features, and checks invariants instead of a model.
+//! creation of a sale and its limit, and `sale_schedules` what its products, queue and draw take from it. `together` mixes
+//! these features, and checks invariants instead of a model.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
@@ -51,6 +51,7 @@ mod reservation_edits;
 mod restocks;
 mod runner;
 mod sale;
+mod sale_schedules;
 mod step_generators;
 mod step_resolution;
 mod steps;

@@ -52,6 +52,7 @@ impl ActionResolver {
                 Command::SaveProduct(Box::new(SaveProduct {
                     put: build_put_product(*product, *change, *revision, model),
                     details: fixtures::product_details(*details),
+                    inherited: Default::default(),
                     paused: *paused,
                 }))
             }

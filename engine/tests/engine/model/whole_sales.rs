@@ -89,6 +89,7 @@ fn new_sales_and_their_limits_match_model() {
                             .map(|&(index, kind)| new_product(group, index, kind))
                             .collect(),
                         settings: SaleSettings { allows_carts: has_carts, ..settings(limit) },
+                        schedule: Default::default(),
                         mode: access_mode(mode),
                     };
                     created_count.update(|count| count + u32::from(create(&mut subject, sale)));
@@ -151,13 +152,14 @@ fn new_product(group: usize, index: usize, kind: Kind) -> NewProduct {
         id: parse_valid(&format!("{group}.{index}")),
         terms,
         details,
+        inherited: Default::default(),
         is_paused: kind == Kind::Paused,
     }
 }
 
-fn save(NewProduct { id, terms, details, is_paused }: NewProduct) -> Command {
+fn save(NewProduct { id, terms, details, inherited, is_paused }: NewProduct) -> Command {
     let put = PutProduct { product: id, terms, if_revision: Some(0) };
-    Command::SaveProduct(Box::new(SaveProduct { put, details, paused: Some(is_paused) }))
+    Command::SaveProduct(Box::new(SaveProduct { put, details, inherited, paused: Some(is_paused) }))
 }
 
 /// The sale is created exactly if its separate commands are all accepted, and with their state. Returns whether it is.
@@ -175,11 +177,14 @@ fn create(subject: &mut Subject, sale: CreateSale) -> bool {
     let old_hash = subject.shard.state_hash();
     subject.events.clear();
     assert_eq!(subject.send(Command::CreateSale(Box::new(sale.clone()))).is_ok(), is_accepted, "{sale:?}");
-    if is_accepted {
+    // Set afterwards, the sale's limit would replace a limit over the group that every product has.
+    let states_both_limits = sale.settings.extension.max_per_buyer.is_some()
+        && sale.products.iter().all(|product| product.terms.max_per_buyer_in_group.is_some());
+    if !is_accepted {
+        assert_eq!(subject.shard.state_hash(), old_hash);
+    } else if !states_both_limits {
         assert_eq!(subject.shard.state_hash(), separate.shard.state_hash());
         assert_eq!(subject.events, separate.events);
-    } else {
-        assert_eq!(subject.shard.state_hash(), old_hash);
     }
     is_accepted
 }

@@ -292,7 +292,12 @@ fn put_product_strategy() -> impl Strategy<Value = Command> {
                 require_charges: special_case == 8,
                 ..ProductDetails::default()
             };
-            Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
+            Command::SaveProduct(Box::new(SaveProduct {
+                put,
+                details,
+                inherited: Default::default(),
+                paused: None,
+            }))
         },
     )
 }

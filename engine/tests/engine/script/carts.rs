@@ -19,7 +19,7 @@ pub(crate) fn parse_quota(words: &mut Tokenizer<'_>) -> Command {
     Command::SetQuota(Box::new(SetQuota { group, name, terms }))
 }
 
-fn parse_products(words: &mut Tokenizer<'_>) -> Vec<ProductId> {
+pub(crate) fn parse_products(words: &mut Tokenizer<'_>) -> Vec<ProductId> {
     words.parse_with("products like x.a,x.b or none", |word| {
         word.split(',').filter(|&id| id != "none").map(|id| id.parse().ok()).collect()
     })
@@ -46,6 +46,7 @@ fn parse_terms(words: &mut Tokenizer<'_>) -> CodeTerms {
             "valid-until" => terms.valid_until = Some(words.parse_time()),
             "reusable" => terms.is_reusable_after_refund.0 = true,
             "skips-queue" => terms.skips_queue = true,
+            "trial" => terms.extension.is_trial = true,
             "unlocks" => terms.unlocks = parse_products(words),
             _ => words.parse_option(word),
         }
@@ -92,6 +93,7 @@ pub(crate) fn format_set(set: &CodeSetView) -> String {
         + &format_optional(", from ", terms.valid_from.map(clock::format_time))
         + &format_optional(", until ", terms.valid_until.map(clock::format_time))
         + if terms.skips_queue { ", skips the queue" } else { "" }
+        + if terms.extension.is_trial { ", for trials" } else { "" }
         + &format_optional(", unlocks ", Some(join(&terms.unlocks)).filter(|list| !list.is_empty()))
 }
 

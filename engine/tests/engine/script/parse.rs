@@ -1,5 +1,6 @@
 //! Parses the lines of a text test script into commands and queries for a shard.
 
+use engine::InheritedTerms;
 use engine::command::{
     AbandonCheckout, AbandonPayment, AcknowledgeEvents, AdjustStock, Cancel, CasRegister, ChangeGroup,
     ChangeStatus, ChangeStock, Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct,
@@ -9,7 +10,7 @@ use engine::command::{
 use engine::lane::{LaneTransfer, LaneUsage, SharedProductState, SyncLane};
 use engine::operator::RecordedCommand;
 use engine::saga::{PaymentOptions, PaymentParams};
-use engine::sale::DrawClosing;
+use engine::sale::{DrawClosing, PriceChange};
 use engine::{
     BuyerId, Command, Metadata, OmittedIfDefault, OrderId, PaymentMode, ProductDetails, ProductId, Proposal,
     Query, ReservationId, SaleTerms, ScopedIdempotencyKey, Shard, UnixMillis,
@@ -167,8 +168,14 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
     let mut terms = shard.product(&product).map_or(defaults, |view| view.terms);
     let (mut if_revision, mut lane, mut sync_version, mut archived) = (None, None, 1, false);
     let (mut details, mut paused, mut round) = (None::<ProductDetails>, None, 0);
+    let mut inherited = InheritedTerms::default();
     while let Some(word) = words.next_word() {
         match word {
+            "no-time" => (terms.opens_at, inherited.opens_at) = (UnixMillis::default(), true),
+            "no-limit" => inherited.max_per_buyer = true,
+            "no-group-limit" => inherited.max_per_buyer_in_group = true,
+            "opens-now" => terms.opens_at = UnixMillis::default(),
+            "draft" => details.get_or_insert_default().extension.is_draft = true,
             "name" => terms.name = words.parse("a name"),
             "stock" => terms.stock = words.parse("units"),
             "price" => terms.price = words.parse_money(),
@@ -217,9 +224,9 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
         return Command::SyncLane(Box::new(SyncLane { lane, shared_state }));
     }
     let put = PutProduct { product, terms, if_revision };
-    if details.is_some() || paused.is_some() {
+    if details.is_some() || paused.is_some() || inherited != InheritedTerms::default() {
         let details = details.unwrap_or_default();
-        return Command::SaveProduct(Box::new(SaveProduct { put, details, paused }));
+        return Command::SaveProduct(Box::new(SaveProduct { put, details, inherited, paused }));
     }
     Command::PutProduct(Box::new(put))
 }
@@ -502,6 +509,11 @@ fn parse_change_product_group(words: &mut Tokenizer<'_>) -> Command {
             "pause" | "resume" => change.paused = Some(word == "pause"),
             "opens" => change.opens_at = Some(words.parse_time()),
             "closes" => change.closes_at = Some(Some(words.parse_time())),
+            "opens-now" => change.opens_at = Some(UnixMillis::default()),
+            "price" => {
+                let (price, products) = (words.parse_money(), carts::parse_products(words));
+                command.extension.prices = Some(Box::new(PriceChange { price, total_min: None, products }));
+            }
             "never-closes" => change.closes_at = Some(None),
             "draw-closes" => {
                 let closes_at = words.parse_time();

@@ -502,6 +502,8 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         | ConflictingStatus::LinesFixed
         | ConflictingStatus::SaleCancelled
         | ConflictingStatus::GroupExists
+        | ConflictingStatus::SimilarId
+        | ConflictingStatus::DraftInDraw
         | ConflictingStatus::OrderNotCancellable
         | ConflictingStatus::BuyerErased
         | ConflictingStatus::TooManyRevocations
@@ -545,6 +547,19 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
 fn format_invalid_field(field: &InvalidField) -> String {
     match field {
         InvalidField::Amount { expected } => format!("the amount takes {}", format_amount(*expected)),
+        InvalidField::NeverOnSale { opens_at, closes_at } => {
+            format!(
+                "it would open at {} and close at {}",
+                clock::format_time(*opens_at),
+                clock::format_time(*closes_at)
+            )
+        }
+        InvalidField::DrawBeforeSale { sale_opens_at, .. } => {
+            format!("the draw would close before {}", clock::format_time(*sale_opens_at))
+        }
+        InvalidField::SaleClosesFirst { list_time, .. } => {
+            format!("the sale would close by {}", clock::format_time(*list_time))
+        }
         InvalidField::Quantity => format!("the quantity takes 1 to {}", limits::QUANTITY_MAX),
         InvalidField::TotalAmount { total, limits } => {
             let limits = limits

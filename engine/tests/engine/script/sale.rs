@@ -43,20 +43,29 @@ pub(crate) fn parse_settings(words: &mut Tokenizer<'_>, shard: &Shard) -> Comman
 /// Parses a `create-sale` step, whose parts are quoted `put`, `sale` and `mode` steps.
 pub(crate) fn parse_new_sale(words: &mut Tokenizer<'_>, parse_step: impl Fn(&str) -> Command) -> Command {
     let group = words.parse("a group");
-    let mut sale =
-        CreateSale { group, products: Vec::new(), settings: Default::default(), mode: Default::default() };
-    let product = |put: PutProduct, details, is_paused| NewProduct {
+    let mut sale = CreateSale {
+        group,
+        products: Vec::new(),
+        settings: Default::default(),
+        schedule: Default::default(),
+        mode: Default::default(),
+    };
+    let product = |put: PutProduct, details, inherited, is_paused| NewProduct {
         id: put.product,
         terms: put.terms,
         details,
+        inherited,
         is_paused,
     };
     while let Some(word) = words.next_word() {
         match word.contains(' ').then(|| parse_step(word)) {
+            None if word == "opens" => sale.schedule.opens_at = words.parse_time(),
             None => words.parse_option(word),
-            Some(Command::PutProduct(put)) => sale.products.push(product(*put, Default::default(), false)),
+            Some(Command::PutProduct(put)) => {
+                sale.products.push(product(*put, Default::default(), Default::default(), false))
+            }
             Some(Command::SaveProduct(save)) => {
-                sale.products.push(product(save.put, save.details, save.paused == Some(true)))
+                sale.products.push(product(save.put, save.details, save.inherited, save.paused == Some(true)))
             }
             Some(Command::SetSale(set)) => sale.settings = set.settings,
             Some(Command::Access(command)) => match *command {
@@ -129,8 +138,14 @@ pub(crate) fn parse_sign_in(words: &mut Tokenizer<'_>) -> SignInCommand {
     command
 }
 
-pub(crate) fn format_settings(SaleView { group, revision, settings }: &SaleView) -> String {
+pub(crate) fn format_settings(SaleView { group, schedule, revision, settings }: &SaleView) -> String {
     format!("{group} at revision {revision}")
+        + &format_optional(
+            ", opens ",
+            Some(schedule.opens_at).filter(|time| time.0 > 0).map(clock::format_time),
+        )
+        + &format_optional(", closes ", schedule.closes_at.map(clock::format_time))
+        + if schedule.is_paused { ", paused" } else { "" }
         + &format_optional(", title ", settings.title.as_ref())
         + if settings.is_listed { ", listed" } else { "" }
         + if settings.allows_carts { ", with carts" } else { "" }

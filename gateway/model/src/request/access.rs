@@ -39,7 +39,8 @@ bodies! {
         admission_seconds: AdmissionSeconds,
         max_waiting: MaxWaiting,
         paused: Flag => PAUSED,
-        opens_at: Option<StartTime> => "{}, or null to open immediately",
+        /// When the queue or the draw opens, or null for immediately. If it is omitted, it opens with the sale.
+        opens_at: Omittable<Option<StartTime>> => "{}, or null to open immediately",
         message: Clearable<MessageToBuyers>,
         closes_at: Option<EndTime> => "{}, in the future and after `opens_at` for a draw, and null otherwise",
         draw_delay_seconds: OrDefault<Seconds<1, DRAW_DELAY_SECONDS_MAX>, 300>
@@ -94,11 +95,12 @@ bodies! {
         previous_signature: Option<String> => "a string, which is ignored",
     }
 
-    /// The terms of a set of codes. It needs `skips_queue` or `unlocks`.
+    /// The terms of a set of codes. It needs `skips_queue`, `unlocks` or `trial`.
     pub struct CodeSetBody as "CodeSetDescription" {
         skips_queue: Flag => "true to admit a code's holder ahead of the queue, or false",
         unlocks: Omittable<ProductIds<List<ProductId, 0, LISTED_PRODUCTS_PER_GROUP>>>
             => "{} ids of the group's products that have `requires_code`",
+        trial: Flag => "true to let staff reserve before the sale opens, or false",
         max_uses: Omittable<Option<Positive>> => "{}, or null for no limit; the default is 1",
         reusable_after_refund: Flag => "true to return the use of an order that is refunded and restocked, or false",
         valid_from: Omittable<Option<StartTime>>,

@@ -31,12 +31,14 @@ bodies! {
     pub struct NewSaleBody as "GroupDescription" {
         group: GroupId,
         products: List<ProductWithId, 1, NEW_SALE_PRODUCTS_MAX> => "{} products of the group, each with its `id`",
-        /// The settings. Their `max_per_buyer` is also the default for the products.
+        /// The settings. Their `max_per_buyer` is also the limit of each product without its own.
         settings: Omittable<Nested<SalePatch>> => "an object with settings of the group",
         /// The access mode. The default is `open`.
         access: Omittable<Nested<AccessModeBody>>,
-        opens_at: Option<StartTime> => "{}, the default for the products and the queue or draw, or null to open immediately",
-        closes_at: Option<EndTime> => "{}, after `opens_at`, the default for the products, or null to never close",
+        opens_at: Option<StartTime> => "{}, or null to open immediately",
+        closes_at: Option<EndTime> => "{}, after `opens_at`, or null to never close",
+        /// Whether the sale starts paused.
+        paused: Omittable<bool>,
     }
 
     /// The settings to change. An omitted field keeps its value, and null clears it. `shipping` and `tax_rates` are

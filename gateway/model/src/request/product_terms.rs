@@ -42,7 +42,7 @@ pub fn sale_terms(body: &Valid<ProductBody>) -> Result<SaleTerms, TermsFault> {
         name: body.name.clone(),
         price: Money { amount: body.price.amount, currency: body.price.currency },
         stock: body.stock,
-        max_per_buyer: body.max_per_buyer,
+        max_per_buyer: body.max_per_buyer.flatten().unwrap_or(1),
         max_per_buyer_in_group: body.max_per_buyer_in_group.flatten(),
         hold_duration: body.hold_seconds,
         opens_at,

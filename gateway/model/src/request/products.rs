@@ -1,12 +1,16 @@
 //! The bodies that create, change and schedule products, and that adjust their stock.
 
 use engine::limits::{
-    EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, LANES_MAX, PHOTOS_PER_ARTICLE, UNIT_PRICE_MAX,
+    EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, LANES_MAX, LISTED_PRODUCTS_PER_GROUP, PHOTOS_PER_ARTICLE,
+    UNIT_PRICE_MAX,
 };
 use engine::storefront::ImageId;
-use engine::{AdjustmentReason, Currency, ImageUrl, LongText, Metadata, PaymentMode, ProductName, Sku};
+use engine::{
+    AdjustmentReason, Currency, ImageUrl, LongText, Metadata, PaymentMode, ProductId, ProductName, Sku,
+};
 
 use super::body::{Nested, bodies};
+use super::groups::ProductIds;
 use super::numbers::{Delta, Integer, NonNegative, OrDefault, Positive, Seconds, Units};
 use super::rule::{Flag, Ignored, List, Omittable, ReadOnly, Required};
 use super::texts::{Clearable, EndTime, StartTime};
@@ -15,9 +19,6 @@ use crate::Word;
 /// The limit of a product with another `payment` than `external` is lower.
 pub(super) type HoldSeconds = Seconds<1, { EXTERNAL_HOLD_DURATION_MAX.0 / 1_000 }>;
 pub(super) type UnitPrice = Integer<u64, 0, UNIT_PRICE_MAX>;
-
-const OPENS_AT: &str = "{}, or null to open immediately";
-const CLOSES_AT: &str = "{}, after `opens_at`, or null to never close";
 
 fn hold_seconds_wording() -> String {
     let max = HOLD_DURATION_MAX.0 / 1_000;
@@ -32,11 +33,11 @@ bodies! {
         name: Required<ProductName>,
         price: Required<Nested<PriceBody>>,
         stock: Required<Units>,
-        max_per_buyer: OrDefault<Positive, 1>,
+        max_per_buyer: Omittable<Option<Positive>> => "{}, or null for the sale's limit, or else 1",
         max_per_buyer_in_group: Omittable<Option<Positive>> => "{}, or null for no limit",
         hold_seconds: OrDefault<HoldSeconds, 600> => hold_seconds_wording(),
-        opens_at: Omittable<Option<StartTime>> => OPENS_AT,
-        closes_at: Omittable<Option<EndTime>> => CLOSES_AT,
+        opens_at: Omittable<Option<StartTime>> => "{}, or null to open as soon as the sale does",
+        closes_at: Omittable<Option<EndTime>> => "{}, after `opens_at`, or null to close with the sale",
         payment: Option<Word<PaymentMode>> => "{}, or null for the default of \"provider\"",
         /// The number of shards that share the stock, at most the cluster's number of shards. It cannot be changed.
         lanes: OrDefault<Integer<u16, 1, { LANES_MAX as u64 }>, 1> => "{} and at most the cluster's number of shards",
@@ -44,7 +45,8 @@ bodies! {
         description: Omittable<Clearable<LongText>>,
         image_url: Omittable<Clearable<ImageUrl>>,
         metadata: Omittable<Option<Metadata>>,
-        paused: Option<bool> => "true to pause the sale or false to resume it",
+        paused: Option<bool> => "true to pause the product or false to resume it",
+        draft: Omittable<Flag> => "true to keep the product off sale and from all buyers, or false to publish it",
         buyer_can_edit: Omittable<Flag> => "true to let buyers change their own reservations, or false",
         require_charges: Omittable<Flag> => "true to refuse payment until a reservation's `charges` are set, or false",
         waitlist: Omittable<Flag> => "true to let buyers join a waitlist, or false",
@@ -66,14 +68,20 @@ bodies! {
         currency: Required<Currency>,
     }
 
-    /// The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps
-    /// its current value.
+    /// The times at which a sale opens and closes. An omitted field keeps its value.
     pub struct ScheduleBody as "Schedule" {
-        opens_at: Omittable<Option<StartTime>> => OPENS_AT,
-        closes_at: Omittable<Option<EndTime>> => CLOSES_AT,
+        opens_at: Omittable<Option<StartTime>> => "{}, or null to open immediately",
+        closes_at: Omittable<Option<EndTime>> => "{}, after `opens_at`, or null to never close",
         /// Moves the group's draw too. Its entries close at this time, and open at `opens_at` unless it already has
         /// some. A draw with entries can only close later.
         draw_closes_at: Option<EndTime> => "{}, in the future and after the draw opens",
+    }
+
+    /// One price for several products of a sale.
+    pub struct PricesBody as "PriceChange" {
+        price: Nested<PriceBody>,
+        /// The products to change. The default is all that are not archived.
+        products: Omittable<ProductIds<List<ProductId, 1, LISTED_PRODUCTS_PER_GROUP>>> => "{} ids of the group's products",
     }
 
     /// A stock change. Provide exactly one of `delta`, `total` and `on_hand`.

@@ -77,7 +77,7 @@ impl ChallengeEnforcer {
         // A request that will fail with `not_found` needs no challenge. A hidden product must look like an unknown
         // one, with a code and without.
         self.enforce_if(shard_client, solution_source, scope, suspicion_level, move |shard_client, id| {
-            has_access_code || shard_client.cached_product(id).is_some_and(|it| !*it.details.requires_code)
+            has_access_code || shard_client.cached_product(id).is_some_and(|it| it.details.is_public())
         })
     }
 

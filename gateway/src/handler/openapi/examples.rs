@@ -81,6 +81,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
                 ],
             }),
         ),
+        ("PriceChange", json!({"price": {"amount": 4900, "currency": "eur"}})),
         ("GroupPatch", json!({"title": "Winter sale", "listed": true})),
         ("SignInRequest", json!({"email": "alice@shop.example", "group": "sample"})),
         (
@@ -128,7 +129,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "max_per_buyer": 2, "max_per_buyer_in_group": null, "hold_seconds": 600, "opens_at": null,
         "closes_at": null, "payment": "provider", "lanes": 1, "metadata": {}, "buyer_can_edit": false,
         "require_charges": false, "waitlist": true, "offer_seconds": null, "revision": 1,
-        "article": null, "position": null, "requires_code": false,
+        "article": null, "position": null, "requires_code": false, "draft": false,
         "stream_url": format!("/v1/products/{PRODUCT_ID}/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow"),
         "created_at": "2026-11-20T09:30:00.000Z",
     });

@@ -150,6 +150,17 @@ pub(super) fn conflict_problem(state: ConflictingStatus) -> Problem {
             let reason = ProblemExtension::Reason(Box::new(("group_exists".to_owned(), Vec::new())));
             return Problem::new(ErrorCode::Conflict, detail).with_extension(reason);
         }
+        ConflictingStatus::SimilarId => {
+            let detail = "another product of this sale has the same id in another letter case; use its spelling to \
+                 change it, or choose a different id";
+            let reason = ProblemExtension::Reason(Box::new(("similar_id".to_owned(), Vec::new())));
+            return Problem::new(ErrorCode::Conflict, detail).with_extension(reason);
+        }
+        ConflictingStatus::DraftInDraw => {
+            let detail = "buyers have entered this sale's draw, so a product cannot become a draft until it is done; \
+                 archive the product to withdraw it";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
         ConflictingStatus::SaleCancelled => {
             let detail =
                 "the sale of this group was cancelled; use a product ID with another group before the dot";

@@ -1,6 +1,8 @@
 //! Error responses for values that only the shard can find invalid.
 
+use api_model::ApiEnum;
 use api_model::request::{Body, ProductBody, ReservationBody};
+use engine::access::AccessModeKind;
 use engine::{AmountLimits, InvalidField, limits};
 
 use super::access;
@@ -19,6 +21,28 @@ pub(super) fn invalid_field_problem(field: InvalidField) -> Problem {
         }
         InvalidField::HoldSeconds => ProductBody::invalid_field("hold_seconds").into(),
         InvalidField::ClosesAt => Problem::invalid_field("closes_at", "a time after `opens_at`, or null"),
+        InvalidField::NeverOnSale { opens_at, closes_at } => Problem::invalid_request(format!(
+            "a product would close at {}, before it opens at {}, because both its own times and its sale's apply; \
+             choose another time, or first change the product or the sale that has the other one",
+            Timestamp(closes_at),
+            Timestamp(opens_at)
+        )),
+        InvalidField::DrawBeforeSale { sale_opens_at, draw_closes_at } => Problem::invalid_request(format!(
+            "the draw would close at {}, so its winners could pay before the sale opens at {}; open the sale earlier, \
+             or close the draw later (in a schedule, with `draw_closes_at`)",
+            Timestamp(draw_closes_at),
+            Timestamp(sale_opens_at)
+        )),
+        InvalidField::SaleClosesFirst { sale_closes_at, mode, list_time } => {
+            Problem::invalid_request(format!(
+                "the sale would close at {}, but its {} at {}; schedule the group with a later `closes_at`, or choose an \
+             earlier time for the {}",
+                Timestamp(sale_closes_at),
+                if mode == AccessModeKind::Draw { "draw closes" } else { "queue opens" },
+                Timestamp(list_time),
+                mode.api_name()
+            ))
+        }
         InvalidField::Lanes => ProductBody::invalid_field("lanes").into(),
         InvalidField::Delta => Problem::invalid_field(
             "delta",

@@ -29,6 +29,7 @@ fn product_view(id: &str, status: ProductStatus) -> ProductView {
         status,
         quota_room: Default::default(),
         stock: Stock::default(),
+        own_terms: Default::default(),
         created_at: UnixMillis(0),
     }
 }

@@ -77,7 +77,12 @@ fn admit(buyer: &str) -> Command {
 fn save(shard: &ShardHarness, change: fn(&mut SaveProduct)) -> Command {
     let view = shard.core.engine().product(&"shoe".parse().unwrap()).unwrap();
     let put = PutProduct { product: view.id, terms: view.terms, if_revision: None };
-    let mut save = SaveProduct { put, details: ProductDetails::default(), paused: Some(false) };
+    let mut save = SaveProduct {
+        put,
+        details: ProductDetails::default(),
+        inherited: Default::default(),
+        paused: Some(false),
+    };
     change(&mut save);
     Command::SaveProduct(Box::new(save))
 }

@@ -94,7 +94,7 @@ impl QueueLimitArgs {
         }
     }
 
-    fn into_patch(self) -> QueuePatchBody {
+    pub(super) fn into_patch(self) -> QueuePatchBody {
         QueuePatchBody {
             max_active: self.max_active,
             admit_per_minute: self.admit_per_minute,

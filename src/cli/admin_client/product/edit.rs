@@ -95,8 +95,14 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
         fields.retain(|name, _| !catalog::product::READ_ONLY_FIELDS.contains(&name.as_str()));
     }
 
-    if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
+    if args.paused {
         body["paused"] = true.into();
+    } else if input["status"] == "paused" && body.get("paused").is_none() {
+        // The pause of a product that has it already may be its sale's, which must not become its own.
+        let current = find_product(&args.connection.api_client()?, &args.id).await?;
+        if current.is_none_or(|product| product["status"] != "paused") {
+            body["paused"] = true.into();
+        }
     }
 
     let request = ApiRequest::put(product_path(&args.id, ""), body);
@@ -205,6 +211,7 @@ pub(super) async fn write_and_print(
 ) -> Result<(), Error> {
     let api = connection.api_client()?;
     let old_product = find_product(&api, id).await?;
+    let requested = request.json_body().cloned().unwrap_or_default();
     let reply = api.call(request).await?;
     let new_product = &reply.body;
     let summary = old_product.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new_product));
@@ -227,6 +234,20 @@ pub(super) async fn write_and_print(
             "warning: the sale was scheduled for {time} and is now {status}, with no future opening time; to undo this, run `flashsale product update {id} --opens-at {time}`"
         ));
     }
+    for field in ["opens_at", "closes_at"] {
+        let parse = |time: &Value| time.as_str().and_then(api_model::parse_rfc3339);
+        let has_passed =
+            |time: &Value| time.as_str().is_none_or(|time| *time <= *format!("{:.3}", fields::now()));
+        if let Some(time) = requested.get(field).filter(|&time| parse(time) != parse(&new_product[field]))
+            && !(field == "opens_at" && has_passed(time) && has_passed(&new_product[field]))
+        {
+            let group = id.split('.').next().unwrap_or(id);
+            output::print_note(format_args!(
+                "warning: `{field}` is {}, because the sale's time applies too; to change that, run `flashsale product schedule --group {group}`",
+                new_product[field]
+            ));
+        }
+    }
     if old_product.is_some_and(|old| old["opens_at"] != new_product["opens_at"]) {
         warn_about_schedule(&api, id).await;
     }
@@ -241,7 +262,7 @@ pub(super) async fn write_and_print(
 }
 
 /// Warns if the queue or draw of a product's group fits none of its public products.
-pub(super) async fn warn_about_schedule(api: &ApiClient, id: &str) {
+pub(in crate::admin_client) async fn warn_about_schedule(api: &ApiClient, id: &str) {
     // The product is saved, so a failure here is not the command's.
     if let Ok(id) = id.parse::<ProductId>()
         && let Ok(Some(warning)) = schedule_warning(api, id.group()).await
@@ -262,7 +283,10 @@ async fn schedule_warning(api: &ApiClient, group: &str) -> Result<Option<String>
     let now = format!("{:.3}", fields::now());
     let public = products.data.iter().filter(|it| {
         !it.requires_code
-            && !matches!(it.status.known(), Some(ProductStatus::Closed | ProductStatus::Archived))
+            && !matches!(
+                it.status.known(),
+                Some(ProductStatus::Draft | ProductStatus::Closed | ProductStatus::Archived)
+            )
     });
     let openings = public.map(|product| product.opens_at.as_deref().unwrap_or(&now));
     if openings.clone().any(|time| access.schedule_warning(time, &now).is_none()) {

@@ -35,10 +35,11 @@ pub(super) struct ProductFieldArgs {
     /// deletes one.
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
     metadata: Vec<(String, String)>,
-    /// How many units one buyer may reserve and buy; 1 if unset.
+    /// How many units one buyer may reserve and buy; if unset, the sale's limit or else 1.
     #[arg(long, value_name = "UNITS")]
     max_per_buyer: Option<u32>,
-    /// How many units one buyer may reserve and buy across the product's group; unlimited if unset.
+    /// How many units one buyer may reserve and buy across the product's group. A new product takes it from the
+    /// others.
     #[arg(long, value_name = "UNITS")]
     max_per_buyer_in_group: Option<u32>,
     /// How long an unpaid reservation lasts, such as 600 or 10m; 10m if unset. The maximum is 24h, or 14d
@@ -71,6 +72,9 @@ pub(super) struct ProductFieldArgs {
     /// Hide the product from buyers without an access code; `false` turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = BoolishValueParser::new())]
     requires_code: Option<bool>,
+    /// Keep the product off sale and from all buyers; `false` publishes it.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    draft: Option<bool>,
     #[command(flatten)]
     pub(super) schedule: SaleScheduleArgs,
     /// Unset a field; repeat for more.
@@ -86,6 +90,8 @@ enum ClearableField {
     ImageUrl,
     Metadata,
     Position,
+    #[value(alias = "max_per_buyer")]
+    MaxPerBuyer,
     #[value(alias = "max_per_buyer_in_group")]
     MaxPerBuyerInGroup,
     #[value(alias = "opens_at")]
@@ -101,11 +107,10 @@ enum ClearableField {
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub struct SaleScheduleArgs {
-    /// When the sale opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `now`; open
-    /// immediately if unset.
+    /// When the sale opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `now`.
     #[arg(long, value_name = "TIME")]
     opens_at: Option<String>,
-    /// When the sale closes, or `never`; never if unset.
+    /// When the sale closes, or `never`.
     #[arg(long, value_name = "TIME")]
     closes_at: Option<String>,
     /// The time zone of times without a UTC offset, such as Europe/Berlin.
@@ -128,7 +133,7 @@ impl ProductFieldArgs {
             description: self.description.clone().map(Some),
             image_url: self.image_url.clone().map(Some),
             metadata: (!self.metadata.is_empty()).then(|| Some(metadata.collect())),
-            max_per_buyer: self.max_per_buyer,
+            max_per_buyer: self.max_per_buyer.map(Some),
             max_per_buyer_in_group: self.max_per_buyer_in_group.map(Some),
             hold_seconds: self.hold_seconds,
             payment: self.payment.as_deref().map(|mode| Word::new(mode.to_lowercase())),
@@ -139,6 +144,7 @@ impl ProductFieldArgs {
             article: self.article.clone().map(Some),
             position: self.position.map(Some),
             requires_code: self.requires_code.map(Some),
+            draft: self.draft.map(Some),
             opens_at,
             closes_at,
             ..ProductBody::default()
@@ -170,6 +176,7 @@ impl ClearableField {
             ClearableField::ImageUrl => clear(&mut body.image_url),
             ClearableField::Metadata => clear(&mut body.metadata),
             ClearableField::Position => clear(&mut body.position),
+            ClearableField::MaxPerBuyer => clear(&mut body.max_per_buyer),
             ClearableField::MaxPerBuyerInGroup => clear(&mut body.max_per_buyer_in_group),
             ClearableField::OpensAt => clear(&mut body.opens_at),
             ClearableField::ClosesAt => clear(&mut body.closes_at),

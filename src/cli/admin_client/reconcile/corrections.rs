@@ -91,7 +91,7 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
             continue;
         };
         commands.push(command("product pause", &[id], "--cancel-holds"));
-        if product.status != ProductStatus::Paused {
+        if !matches!(product.status.known(), Some(ProductStatus::Paused | ProductStatus::Draft)) {
             blocked_commands.push(command("product resume", &[id], ""));
         }
     }

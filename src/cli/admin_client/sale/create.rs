@@ -40,7 +40,7 @@ pub struct Args {
     /// How long an unpaid reservation lasts, such as 600 or 10m; 10m if unset.
     #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     hold_seconds: Option<u64>,
-    /// Create the products paused. A pause does not stop a draw.
+    /// Create the sale paused. A pause does not stop a draw.
     #[arg(long, conflicts_with = "draw_closes_at")]
     paused: bool,
     #[command(flatten)]
@@ -95,7 +95,6 @@ impl Args {
             hold_seconds: self.hold_seconds,
             // The products' time covers winners and runners-up, whereas the draw's would cover only winners.
             offer_seconds: draw_closes_at.is_some().then_some(Some(self.offer_seconds)),
-            paused: self.paused.then_some(true),
             ..ProductBody::default()
         };
 
@@ -134,6 +133,7 @@ impl Args {
             ..AccessModeBody::default()
         };
         Ok(NewSaleBody {
+            paused: self.paused.then_some(true),
             group: self.group,
             products,
             settings: Some(settings),

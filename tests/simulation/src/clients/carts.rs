@@ -61,7 +61,12 @@ fn save_product(product: &SimProduct, requires_code: bool) -> Command {
         buyer_can_edit: true,
         ..ProductDetails::default()
     };
-    Command::SaveProduct(Box::new(SaveProduct { put: product.put_command.clone(), details, paused: None }))
+    Command::SaveProduct(Box::new(SaveProduct {
+        put: product.put_command.clone(),
+        details,
+        inherited: Default::default(),
+        paused: None,
+    }))
 }
 
 fn code_command(action: CodeAction) -> Command {

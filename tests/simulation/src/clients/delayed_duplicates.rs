@@ -9,7 +9,7 @@ use std::time::Duration;
 use engine::access::{AccessCommand, AccessListName, AccessMode, JoinRequest, QueueSettings};
 use engine::access_code::{CodeAction, CodeCommand, CodeTerms};
 use engine::cart::ReserveExtras;
-use engine::command::{AdjustStock, Cancel, PutProduct, Reserve, SaveProduct};
+use engine::command::{AdjustStock, Cancel, ChangeGroup, GroupChange, PutProduct, Reserve, SaveProduct};
 use engine::limits::ACCESS_STEPS_PER_BATCH;
 use engine::quota::{QuotaTerms, SetQuota};
 use engine::{
@@ -49,6 +49,8 @@ enum Change {
     Backlog,
     CodeStart,
     Opening,
+    /// The sale's own schedule or pause ends, which changes a product that no command names.
+    Schedule,
     Command,
 }
 
@@ -66,6 +68,7 @@ impl Change {
             Change::Backlog => "waited attempts: fenced after a backlog",
             Change::CodeStart => "waited attempts: fenced after a code's start",
             Change::Opening => "waited attempts: fenced after an opening",
+            Change::Schedule => "waited attempts: fenced after a sale's schedule",
             Change::Command => "waited attempts: fenced after a command",
         }
     }
@@ -78,7 +81,8 @@ pub(super) async fn run(client: SimClient) {
     } else {
         &[Change::Admission, Change::Offer]
     };
-    let changes = [Change::None, Change::Stock, Change::BuyerLimit, Change::Opening, Change::Command];
+    let changes =
+        [Change::None, Change::Stock, Change::BuyerLimit, Change::Opening, Change::Schedule, Change::Command];
     let changes = [&changes, further_changes].concat();
 
     while client.may_start_work() {
@@ -179,7 +183,12 @@ impl<'a> Round<'a> {
     fn commands(&self) -> (Vec<Command>, Vec<Command>) {
         let put = |put| Command::PutProduct(Box::new(put));
         let save = |details| {
-            Command::SaveProduct(Box::new(SaveProduct { put: self.put.clone(), details, paused: None }))
+            Command::SaveProduct(Box::new(SaveProduct {
+                put: self.put.clone(),
+                details,
+                inherited: Default::default(),
+                paused: None,
+            }))
         };
         let access = |command| Command::Access(Box::new(command));
         let product = &self.put.product;
@@ -250,13 +259,37 @@ impl<'a> Round<'a> {
             Change::Backlog => {
                 let terms = SaleTerms { stock: 0, max_per_buyer: 3, ..self.put.terms.clone() };
                 let details = ProductDetails { has_waitlist: true, ..Default::default() };
-                let save =
-                    SaveProduct { put: PutProduct { terms, ..self.put.clone() }, details, paused: None };
+                let save = SaveProduct {
+                    put: PutProduct { terms, ..self.put.clone() },
+                    details,
+                    inherited: Default::default(),
+                    paused: None,
+                };
                 (vec![Command::SaveProduct(Box::new(save))], vec![self.leave_waitlist()])
             }
             Change::Opening => {
                 let terms = SaleTerms { opens_at: start, ..self.put.terms.clone() };
                 (vec![put(PutProduct { terms, ..self.put.clone() })], Vec::new())
+            }
+            Change::Schedule => {
+                let times = |opens_at, closes_at| GroupChange { paused: None, opens_at, closes_at };
+                let pause = |paused| GroupChange { paused: Some(paused), ..GroupChange::default() };
+                let choices = [
+                    [
+                        times(Some(start.after(DurationMillis::from_secs(3_600))), None),
+                        times(Some(start), None),
+                    ],
+                    [times(None, Some(Some(UnixMillis(1)))), times(None, Some(None))],
+                    [pause(true), pause(false)],
+                ];
+                let changes = *self.client.rng.choose(&choices);
+                let [stop, restart] =
+                    changes.map(|it| Command::ChangeGroup(ChangeGroup::new(group.clone(), it)));
+
+                // Under rules 8, the product is added to a sale that has stopped already.
+                let other = format!("{group}.b").parse().expect("valid product id");
+                let other = put(PutProduct { product: other, ..self.put.clone() });
+                (vec![other, stop, put(self.put.clone())], vec![restart])
             }
             Change::Command => (
                 vec![put(self.put.clone()), Command::PauseProduct(product.clone())],

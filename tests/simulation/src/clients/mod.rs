@@ -65,6 +65,7 @@ impl ClientDriver {
         driver.spawn("support", support_staff::run);
         driver.spawn("sale settings", sale_settings::run_operator);
         driver.spawn("new sale", sale_settings::create_sale);
+        driver.spawn("whole sale", sale_settings::run_sale);
         driver.spawn("sign-ins", sale_settings::sign_in);
         if let Some(provider) = driver.env.payment_provider.clone() {
             let webhook_sender = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));

@@ -3,17 +3,22 @@
 use std::collections::BTreeMap;
 
 use engine::access::AccessMode;
-use engine::sale::{CreateSale, NewProduct, Rates, SaleSettings, SaleSettingsExtension, SetSale};
+use engine::command::{ChangeGroup, GroupChange, SaveProduct};
+use engine::sale::{
+    CreateSale, NewProduct, PriceChange, Rates, SaleSettings, SaleSettingsExtension, SetSale,
+};
 use engine::sign_in::{SIGN_IN_SHARD, SignInCommand, SignInOutcome, SignInRequest};
 use engine::{
-    Command, CommandResult, Country, GroupId, PaymentMode, Query, Refusal, ScopedIdempotencyKey,
-    ShardResponse, SignInId, SignInSecret, UnixMillis,
+    Command, CommandResult, Country, GroupId, InheritedTerms, Money, PaymentMode, ProductDetails,
+    ProductDetailsExtension, Query, Refusal, ScopedIdempotencyKey, ShardResponse, SignInId, SignInSecret,
+    UnixMillis,
 };
 use node::replica::shard::request::ShardOp;
 
 use super::buyer::Buyer;
 use super::catalog::{SimProduct, random_product, unit_price};
 use super::client::SimClient;
+use super::shop_operator::operator_idempotency_key;
 
 /// Sets limits per card, and a tax that is included in the price and so changes no total.
 pub(super) async fn run_operator(client: SimClient) {
@@ -63,6 +68,7 @@ pub(super) async fn create_sale(client: SimClient) {
         id: size.id.clone(),
         terms: size.put_command.terms.clone(),
         details: Default::default(),
+        inherited: Default::default(),
         is_paused: false,
     };
     let sale = CreateSale {
@@ -72,6 +78,7 @@ pub(super) async fn create_sale(client: SimClient) {
             extension: SaleSettingsExtension { max_per_buyer: Some(LIMIT) },
             ..Default::default()
         },
+        schedule: Default::default(),
         mode: AccessMode::Open,
     };
     let key = ScopedIdempotencyKey {
@@ -98,6 +105,63 @@ pub(super) async fn create_sale(client: SimClient) {
         unit_count += u32::from(buyer.reserve_exactly(size, 1).await.is_some());
     }
     assert!(unit_count <= LIMIT, "a buyer has {unit_count} units of a sale with a limit of {LIMIT}");
+}
+
+/// Pauses a sale, adds a size and a draft, and changes its prices. Panics if the size sells during the pause, if the
+/// draft sells after it, or if the sizes end up with different prices.
+pub(super) async fn run_sale(client: SimClient) {
+    let group: GroupId = "owned".parse().expect("valid group id");
+    let [first, size, draft] = ["a", "b", "c"].map(|size| {
+        let mut product =
+            random_product(&format!("{group}.{size}"), &client.rng, client.env.shard_count, false);
+        product.put_command.terms.payment_mode = PaymentMode::None;
+        product
+    });
+    let buyer = Buyer { id: format!("{group}-buyer").parse().expect("valid buyer id"), client };
+    let client = &buyer.client;
+    let submit = async |command, key: &str| {
+        let key = operator_idempotency_key(group.to_string(), key.to_owned());
+        matches!(client.submit(first.shard, command, Some(key)).await, Some(CommandResult::Done { .. }))
+    };
+    let save = |product: &SimProduct, is_draft| {
+        let details =
+            ProductDetails { extension: ProductDetailsExtension { is_draft }, ..Default::default() };
+        let inherited = InheritedTerms { opens_at: true, ..Default::default() };
+        Command::SaveProduct(Box::new(SaveProduct {
+            put: product.put_command.clone(),
+            details,
+            inherited,
+            paused: None,
+        }))
+    };
+    let change = |paused| ChangeGroup::new(group.clone(), GroupChange { paused, ..GroupChange::default() });
+
+    // The first command needs rules 8, so the others run under them too.
+    client.sleep_random_ms(500, 12_000).await;
+    let is_set_up = client.may_start_work()
+        && submit(save(&first, false), "first").await
+        && submit(Command::ChangeGroup(change(Some(true))), "pause").await
+        && submit(save(&size, false), "size").await
+        && submit(save(&draft, true), "draft").await;
+    if !is_set_up {
+        return;
+    }
+    assert!(buyer.reserve_exactly(&size, 1).await.is_none(), "a size sold while its sale was paused");
+
+    let mut resume = change(Some(false));
+    let price = Money { amount: 1, ..unit_price() };
+    resume.extension.prices = Some(Box::new(PriceChange { price, total_min: None, products: Vec::new() }));
+    let is_resumed = submit(Command::ChangeGroup(resume), "resume").await;
+    assert!(buyer.reserve_exactly(&draft, 1).await.is_none(), "a draft sold");
+    for product in [&first, &size].into_iter().filter(|_| is_resumed) {
+        let read = client
+            .send_with_retry(product.shard, || ShardOp::Query(Query::Product(product.id.clone())))
+            .await;
+        if let Some(CommandResult::Done { response: ShardResponse::Product(view, _), .. }) = read {
+            assert_eq!(view.terms.price, price, "{} has kept its price", product.id);
+            client.env.timeline.increment_by("products repriced with their sale", 1);
+        }
+    }
 }
 
 /// Signs in again and again. Panics if a wrong code works, or if a code works for two requests.

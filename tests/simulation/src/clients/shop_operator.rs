@@ -24,7 +24,12 @@ pub(super) async fn run(client: SimClient) {
     env.catalog.is_created.set(true);
     let (product, details) =
         (&env.catalog.products[0], ProductDetails { buyer_can_edit: true, ..ProductDetails::default() });
-    let save = SaveProduct { put: product.put_command.clone(), details, paused: None };
+    let save = SaveProduct {
+        put: product.put_command.clone(),
+        details,
+        inherited: Default::default(),
+        paused: None,
+    };
     client.submit(product.shard, Command::SaveProduct(Box::new(save)), None).await;
     let mut round = 0;
     while client.may_start_work() {
@@ -121,6 +126,7 @@ async fn edit_catalog(client: &SimClient, round: u64) {
             vec![Command::SaveProduct(Box::new(SaveProduct {
                 put: sim_product.put_command.clone(),
                 details,
+                inherited: Default::default(),
                 paused: Some(false),
             }))]
         }

@@ -156,7 +156,12 @@ async fn save_product(
         buyer_can_edit: true,
         ..ProductDetails::default()
     };
-    let save = SaveProduct { put: product.put_command.clone(), details, paused: Some(is_paused) };
+    let save = SaveProduct {
+        put: product.put_command.clone(),
+        details,
+        inherited: Default::default(),
+        paused: Some(is_paused),
+    };
     let scoped_key =
         operator_idempotency_key(format!("PUT /v1/products/{}", product.id), request_number.to_string());
     let result = client.submit(product.shard, Command::SaveProduct(Box::new(save)), Some(scoped_key)).await;

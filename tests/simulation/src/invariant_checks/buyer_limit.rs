@@ -107,6 +107,7 @@ mod tests {
                 version: 1,
                 ..Default::default()
             },
+            own_terms: Default::default(),
             created_at: UnixMillis(1),
         };
         let mut check = BuyerLimitCheck::default();

@@ -76,7 +76,9 @@ const COMMON_COUNTERS: [&str; 59] = [
     "lanes: last units reserved",
 ];
 /// Counters that must be incremented at least once per 200 runs.
-const RARE_COUNTERS: [&str; 12] = [
+const RARE_COUNTERS: [&str; 14] = [
+    "waited attempts: fenced after a sale's schedule",
+    "products repriced with their sale",
     "waited attempts: granted",
     "waited attempts: fenced after an opening",
     "orders in review",

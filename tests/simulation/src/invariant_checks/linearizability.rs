@@ -32,7 +32,7 @@ enum Observation<'a> {
     SoldOut(&'a ProductId, u32),
     /// The product with this history was paused or had ended.
     OffSale(&'a ValueHistory<ProductStatus>),
-    /// The product required a code, or did not exist.
+    /// The product required a code, was a draft, or did not exist.
     Hidden(&'a ProductId),
     /// The buyer's units plus the requested quantity exceeded this per-buyer purchase limit.
     LimitReached(&'a Reserve, u32),
@@ -113,9 +113,9 @@ fn linearization_index(
         Observation::OffSale(versions) => versions.first_matching_index(from, to, |status| {
             !matches!(status, ProductStatus::Open | ProductStatus::SoldOut)
         }),
-        Observation::Hidden(product) => match reference.requires_code_history.get(product) {
+        Observation::Hidden(product) => match reference.is_hidden_history.get(product) {
             Some(versions) if versions.creation_index() <= Some(from) => {
-                versions.first_matching_index(from, to, |&requires_code| requires_code)
+                versions.first_matching_index(from, to, |&is_hidden| is_hidden)
             }
             _ => Some(from),
         },
@@ -169,7 +169,7 @@ fn first_index_hiding_late_payment(
     confirm.options.as_ref()?.replacement?;
     let request = reference.logged_request(confirm.reservation)?;
 
-    let histories = request.lines().filter_map(|(product, _)| reference.requires_code_history.get(product));
+    let histories = request.lines().filter_map(|(product, _)| reference.is_hidden_history.get(product));
     histories.filter_map(|history| history.first_matching_index(from, to, |&is_hidden| is_hidden)).min()
 }
 

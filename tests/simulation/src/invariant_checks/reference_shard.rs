@@ -49,7 +49,7 @@ pub(crate) struct ReferenceShard {
     pub(crate) room_history: BTreeMap<ProductId, ValueHistory<u64>>,
     /// Only products without lanes.
     pub(crate) product_status_history: BTreeMap<ProductId, ValueHistory<ProductStatus>>,
-    pub(crate) requires_code_history: BTreeMap<ProductId, ValueHistory<bool>>,
+    pub(crate) is_hidden_history: BTreeMap<ProductId, ValueHistory<bool>>,
     /// Whether the whole shard was paused at some time.
     pub(crate) is_restored: bool,
     pub(crate) reservation_status_history: BTreeMap<ReservationId, ValueHistory<ReservationStatus>>,
@@ -87,7 +87,7 @@ impl ReferenceShard {
             stock_history: BTreeMap::new(),
             room_history: BTreeMap::new(),
             product_status_history: BTreeMap::new(),
-            requires_code_history: BTreeMap::new(),
+            is_hidden_history: BTreeMap::new(),
             is_restored: false,
             reservation_status_history: BTreeMap::new(),
             order_creation_indexes: BTreeMap::new(),
@@ -260,10 +260,10 @@ impl ReferenceShard {
         for view in changed_products {
             self.stock_history.entry(view.id.clone()).or_default().push(log_index, view.stock);
             self.room_history.entry(view.id.clone()).or_default().push(log_index, view.room().available);
-            self.requires_code_history
+            self.is_hidden_history
                 .entry(view.id.clone())
                 .or_default()
-                .push(log_index, *view.details.requires_code);
+                .push(log_index, !view.details.is_public());
             if view.terms.lane_count <= 1 {
                 self.product_status_history.entry(view.id.clone()).or_default().push(log_index, view.status);
             }

@@ -14,7 +14,7 @@ export const products = (transport: Transport) => ({
     retrieve: (id: string, options?: RequestOptions): Promise<api.Product> =>
         transport.get(v1`/products/${id}`, options),
 
-    /** Creates or replaces a product. Omitting `opens_at` opens a scheduled sale; `update` changes single fields. */
+    /** Creates or replaces a product. Omitted times and limits are kept, or else come from the sale. */
     put: (id: string, body: api.ProductDescription, options?: PutOptions): Promise<api.Product> =>
         transport.send({ method: "PUT", path: v1`/products/${id}`, body }, options),
 
@@ -101,16 +101,23 @@ export const groups = (transport: Transport) => ({
     update: (group: string, body: api.GroupPatch, options?: RequestOptions): Promise<api.Group> =>
         transport.send({ method: "PATCH", path: v1`/groups/${group}`, body }, options),
 
-    /** Atomically pauses every product of the group. */
+    /** Pauses the sale, also for products that are added later. */
     pause: (group: string, options?: IdempotentOptions): Promise<api.GroupChange> =>
         transport.post(v1`/groups/${group}/pause`, undefined, options),
 
     resume: (group: string, options?: IdempotentOptions): Promise<api.GroupChange> =>
         transport.post(v1`/groups/${group}/resume`, undefined, options),
 
-    /** Sets `opens_at`, `closes_at` or both on every product of the group. `draw_closes_at` moves its draw too. */
+    /** Sets the sale's `opens_at`, `closes_at` or both. `draw_closes_at` moves its draw too. */
     schedule: (group: string, body: api.Schedule, options?: IdempotentOptions): Promise<api.GroupChange> =>
         transport.post(v1`/groups/${group}/schedule`, body, options),
+
+    /** Atomically gives all products of the group one price, or those in `products`. */
+    changePrices: (
+        group: string,
+        body: api.PriceChange,
+        options?: IdempotentOptions,
+    ): Promise<api.GroupChange> => transport.post(v1`/groups/${group}/prices`, body, options),
 
     /** Returns the group's mode, with its queue and latest draw. */
     retrieveAccess: (group: string, options?: RequestOptions): Promise<api.Access> =>

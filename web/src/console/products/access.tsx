@@ -71,7 +71,7 @@ type Values = ReturnType<typeof toValues>;
 
 /** Returns the earliest opening, if nothing is on sale before it. */
 function firstOpening(products: Product[]): string | undefined {
-    const unended = products.filter(({ status }) => status !== "closed" && status !== "archived");
+    const unended = products.filter(({ status }) => !["closed", "archived", "draft"].includes(status));
     const first = unended.map(({ opens_at }) => opens_at ?? "").sort()[0];
     return first && Date.parse(first) > Date.now() ? first : undefined;
 }
@@ -131,15 +131,10 @@ export function AccessDialog({
     const [refused, setRefused] = useState<{ body: AccessDescription; waiting: number }>();
     const { values, inputs } = form;
 
-    // A queue that opens before its products has no shuffle.
-    const opening = base.queue ? undefined : firstOpening(products);
+    const opening = base.mode === "open" ? firstOpening(products) : undefined;
     function chooseMode(mode: Values["mode"]): void {
         inputs.mode.onChange(mode);
-        const [from, to] =
-            mode === "queue"
-                ? [initial.opens_at, localTime(opening)]
-                : [localTime(opening), initial.opens_at];
-        if (opening && values.opens_at === from) inputs.opens_at.onChange(to);
+        if (opening && base.mode === values.mode) inputs.opens_at.onChange(localTime(opening));
     }
 
     async function save(request: Promise<unknown>): Promise<void> {
@@ -162,7 +157,9 @@ export function AccessDialog({
     }
 
     async function submit(): Promise<void> {
-        const body = toBody(form, base, access.queue?.paused, values.mode === "queue" ? opening : undefined);
+        const body = toBody(form, base, access.queue?.paused, opening);
+        // Without a time of its own, a new queue or raffle follows the sale.
+        if (base.mode === "open" && (body.opens_at ?? undefined) === opening) delete body.opens_at;
         if (base.queue && values.mode === "queue" && values.opens_at === initial.opens_at) {
             // A patch keeps what another operator has changed meanwhile.
             const names = Object.keys(QUEUE_PARSERS) as (keyof typeof QUEUE_PARSERS)[];

@@ -1,6 +1,7 @@
 // Dialogs that pause, resume, archive and restock a product.
 
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import type { Product } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
@@ -35,13 +36,20 @@ export function PauseDialog({ product, onChange, onClose }: ProductDialogProps):
 }
 
 export function ResumeDialog({ product, onChange, onClose }: ProductDialogProps): JSX.Element {
-    async function submit(idempotencyKey: string): Promise<void> {
-        await client.products.resume(product.id, { idempotencyKey });
-        toast("Product resumed");
+    const [verb] = useState(product.draft ? "Publish" : "Resume");
+    async function submit(idempotencyKey: string): Promise<JSX.Element | null> {
+        const { status } = await client.products.resume(product.id, { idempotencyKey });
         onChange();
+        if (status === "paused")
+            return (
+                <Notice tone="warning">Its sale is paused. Choose “Resume sale” on the sale's page.</Notice>
+            );
+
+        toast(verb === "Publish" ? "Product published" : "Product resumed");
+        return null;
     }
     return (
-        <FormDialog title="Resume this product?" submitLabel="Resume" onSubmit={submit} onClose={onClose}>
+        <FormDialog title={`${verb} this product?`} submitLabel={verb} onSubmit={submit} onClose={onClose}>
             <p>
                 <strong>{product.name}</strong>{" "}
                 {isOpenNow(product)

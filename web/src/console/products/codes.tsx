@@ -70,9 +70,10 @@ export function CodesPage({ group, isGate = false }: { group: string; isGate?: b
         { header: "Set", cell: ({ name }) => name },
         {
             header: "Allows",
-            cell: ({ skips_queue, unlocks }) => (
+            cell: ({ skips_queue, trial, unlocks }) => (
                 <>
-                    {skips_queue && "Skipping the queue"}
+                    {skips_queue && <div>Skipping the queue</div>}
+                    {trial && <div>Trying the sale</div>}
                     <ProductLines items={unlocks.map((product_id) => ({ product_id }))} />
                 </>
             ),
@@ -172,6 +173,7 @@ function SetDialog({
     const form = useForm({
         name: set?.name ?? "",
         skips_queue: set?.skips_queue ?? isGate,
+        trial: set?.trial ?? false,
         unlocks: set?.unlocks ?? [],
         max_uses: String(set ? (set.max_uses ?? "") : 1),
         reusable_after_refund: set?.reusable_after_refund ?? false,
@@ -183,8 +185,9 @@ function SetDialog({
         const { name, ...terms } = form.parse({
             name: (text) => parseName(text, names),
             skips_queue: Boolean,
+            trial: Boolean,
             unlocks: (ids) => {
-                if (ids.length === 0 && !values.skips_queue)
+                if (ids.length === 0 && !values.skips_queue && !values.trial)
                     throw new InputError("Choose a product, or let the codes skip the queue.");
                 return ids;
             },
@@ -210,6 +213,13 @@ function SetDialog({
                 disabled={isGate && values.unlocks.length === 0}
                 {...inputs.skips_queue}
             />
+            {!isGate && (
+                <Checkbox
+                    label="Try the sale before it opens"
+                    hint="For staff. The units of an order in test mode go back on sale."
+                    {...inputs.trial}
+                />
+            )}
             {!isGate && <ProductPicker label="Unlock" group={group} onlyHidden {...inputs.unlocks} />}
             <TextField
                 label="Uses per code"

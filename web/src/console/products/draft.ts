@@ -33,6 +33,7 @@ export const LABELS = {
     buyer_can_edit: "Let buyers edit their holds",
     require_charges: "Require charges before payment",
     requires_code: "Require an access code",
+    draft: "Keep as a draft",
     metadata: "Metadata",
 };
 
@@ -46,7 +47,7 @@ export type Settings = Pick<Product, keyof typeof LABELS>;
 export type Draft = Record<Exclude<keyof Settings, "payment" | "metadata" | Flag> | "currency", string> &
     Pick<Settings, "payment" | Flag> & { metadata: MetadataRow[] };
 
-type Flag = "waitlist" | "buyer_can_edit" | "require_charges" | "requires_code";
+type Flag = "waitlist" | "buyer_can_edit" | "require_charges" | "requires_code" | "draft";
 
 /** Returns the form's values for a product, or the defaults of a new one. */
 export function toDraft(product: Partial<Settings>): Draft {
@@ -61,7 +62,7 @@ export function toDraft(product: Partial<Settings>): Draft {
         position: String(product.position ?? ""),
         image_url: product.image_url ?? "",
         payment: product.payment ?? "provider",
-        max_per_buyer: String(product.max_per_buyer ?? 1),
+        max_per_buyer: String(product.max_per_buyer ?? ""),
         max_per_buyer_in_group: String(product.max_per_buyer_in_group ?? ""),
         hold_seconds: formatDuration(product.hold_seconds ?? 600),
         offer_seconds: offer_seconds ? formatDuration(offer_seconds) : "",
@@ -69,6 +70,7 @@ export function toDraft(product: Partial<Settings>): Draft {
         buyer_can_edit: product.buyer_can_edit ?? false,
         require_charges: product.require_charges ?? false,
         requires_code: product.requires_code ?? false,
+        draft: product.draft ?? false,
         metadata: Object.entries(product.metadata ?? {}),
     };
 }
@@ -91,7 +93,7 @@ export function draftParsers(draft: Draft, storedCurrency?: string) {
         position: optional((text) => parseCount(text, 0, POSITION_MAX)),
         image_url: optional(parseUrl),
         payment: (mode: Draft["payment"]) => mode,
-        max_per_buyer: parseCount,
+        max_per_buyer: optional(parseCount),
         max_per_buyer_in_group: optional(parseCount),
         hold_seconds: parseDuration,
         offer_seconds: optional(parseDuration),
@@ -99,6 +101,7 @@ export function draftParsers(draft: Draft, storedCurrency?: string) {
         buyer_can_edit: Boolean,
         require_charges: Boolean,
         requires_code: Boolean,
+        draft: Boolean,
         metadata: parseMetadata,
     };
 }
@@ -116,7 +119,11 @@ export function changedFields(before: Draft, after: Draft): (keyof Settings)[] {
 }
 
 /** Returns a patch with the named fields of `wanted`. Of the metadata, it has only the keys that changed. */
-export function toPatch(base: Settings, wanted: Settings, fields: (keyof Settings)[]): ProductPatch {
+export function toPatch(
+    base: Settings,
+    wanted: ProductPatch & Pick<Settings, "metadata">,
+    fields: (keyof Settings)[],
+): ProductPatch {
     const patch: ProductPatch = Object.fromEntries(fields.map((name) => [name, wanted[name]]));
     return patch.metadata ? { ...patch, metadata: metadataPatch(base.metadata, wanted.metadata) } : patch;
 }

@@ -67,7 +67,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
     const isCreated = useRef(false);
 
     async function submit(): Promise<void> {
-        const { id, currency, price, ...fields } = form.parse({
+        const { id, currency, price, ...parsed } = form.parse({
             ...draftParsers(values),
             id: parseProductId,
             stock: (text: string) => parseCount(text, 0),
@@ -76,7 +76,12 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
             closes_at: closingParser(values.opens_at),
             paused: Boolean,
         });
-        const body = { ...fields, price: { amount: price, currency } };
+        // The sale provides what is left empty.
+        const { opens_at, paused, max_per_buyer, max_per_buyer_in_group, ...fields } = parsed;
+        const own = Object.entries({ opens_at, paused, max_per_buyer, max_per_buyer_in_group }).filter(
+            ([, value]) => value,
+        );
+        const body = { ...fields, ...Object.fromEntries(own), price: { amount: price, currency } };
         try {
             await confirmWrite(id, body, client.products.put(id, body, { ifNoneMatch: "*" }));
         } catch (error) {
@@ -93,7 +98,10 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
         navigate(href(["products", "items", id]), { replace: true });
     }
 
-    const opensNow = !values.paused && tryParse(() => isOpenNow({ opens_at: timeParser()(values.opens_at) }));
+    const opensNow =
+        !values.paused &&
+        !values.draft &&
+        tryParse(() => isOpenNow({ opens_at: timeParser()(values.opens_at) }));
     const lanes = (
         <TextField
             label="Lanes"
@@ -121,8 +129,16 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
             </div>
             <Fields inputs={inputs} moreOptions={lanes}>
                 <div class="columns times">
-                    <TimeField label="Opens" hint="Leave empty to open now." {...inputs.opens_at} />
-                    <TimeField label="Closes" hint="Leave empty to stay open." {...inputs.closes_at} />
+                    <TimeField
+                        label="Opens"
+                        hint="Leave empty to open with its sale, or now."
+                        {...inputs.opens_at}
+                    />
+                    <TimeField
+                        label="Closes"
+                        hint="Leave empty to close with its sale."
+                        {...inputs.closes_at}
+                    />
                 </div>
                 <Checkbox
                     label="Create paused"
@@ -130,7 +146,10 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
                     {...inputs.paused}
                 />
                 {opensNow && (
-                    <Notice tone="warning">The product goes on sale as soon as you create it.</Notice>
+                    <Notice tone="warning">
+                        The product goes on sale as soon as you create it, unless its sale is scheduled or
+                        paused.
+                    </Notice>
                 )}
             </Fields>
         </FormDialog>
@@ -214,7 +233,7 @@ function Fields({ inputs, children, moreOptions }: FieldsProps): JSX.Element {
             <TextField {...field("name")} />
             <div class="columns">
                 <PriceFields price={inputs.price} currency={inputs.currency} />
-                <TextField {...field("max_per_buyer")} inputMode="numeric" />
+                <TextField {...field("max_per_buyer")} inputMode="numeric" placeholder="The sale's, or 1" />
             </div>
             <div class="columns">
                 <SelectField {...field("payment")} options={PAYMENT_MODES} />
@@ -251,6 +270,7 @@ function Fields({ inputs, children, moreOptions }: FieldsProps): JSX.Element {
                     {...field("waitlist")}
                     hint="Units that become free go to the buyers who waited longest."
                 />
+                <Checkbox {...field("draft")} hint="It is neither on sale nor shown to any buyer." />
                 <Checkbox {...field("requires_code")} hint="Hides the product from buyers who have none." />
                 <Checkbox
                     {...field("buyer_can_edit")}

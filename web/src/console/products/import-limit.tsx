@@ -20,12 +20,11 @@ export function withLimit(rows: ImportProduct[], limit: number | null): ImportPr
     return rows.map((row) => {
         const { id, product } = row;
         if (!product || product.max_per_buyer_in_group || withLanes.has(groupOf(id))) return row;
-        const max_per_buyer = product.max_per_buyer ?? limit;
-        return { ...row, product: { ...product, max_per_buyer, max_per_buyer_in_group: limit } };
+        return { ...row, product: { ...product, max_per_buyer_in_group: limit } };
     });
 }
 
-/** Gives the sale the limit that all its products have, so that it covers later ones too. Otherwise it does nothing. */
+/** Moves the limit to the sale if all its products have it. They then follow the sale's. */
 export async function adoptLimit(group: string, limit: number): Promise<void> {
     for await (const product of client.products.list({ group, limit: 100, consistent: true })) {
         if (product.status !== "archived" && product.max_per_buyer_in_group !== limit) return;

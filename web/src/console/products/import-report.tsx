@@ -30,7 +30,7 @@ export function Preview({ preview, onBack }: { preview: ImportPlan; onBack: () =
     const { products, invalid, ignored_columns } = preview;
     const changes = products.filter(({ action }) => action !== "unchanged");
     const created = changes.filter(({ product }) => product).length;
-    const opening = changes.filter(({ product }) => product && !product.paused && isOpenNow(product)).length;
+    const opening = changes.filter(({ product }) => product && describeOpening(product) === OPENS_NOW).length;
     const invalidRows = new Set(invalid.map(({ row }) => row)).size;
     const problems = useMemo(() => groupInvalid(invalid), [invalid]);
     const countsStock = isCount(preview);
@@ -170,13 +170,21 @@ const CHANGE_COLUMNS: Column<ImportProduct>[] = [
     { header: "Details", cell: (step) => describe(step).map((line) => <div key={line}>{line}</div>) },
 ];
 
+const OPENS_NOW = "on sale immediately";
+
+function describeOpening(product: NonNullable<ImportProduct["product"]>): string {
+    const { draft, paused, opens_at } = product;
+    if (draft) return "draft";
+    if (paused) return "paused";
+    if (opens_at === undefined) return "opens with its sale";
+    if (opens_at && Date.parse(opens_at) > Date.now()) return `opens ${dateTime(opens_at)}`;
+    return isOpenNow(product) ? OPENS_NOW : "closed";
+}
+
 function describe({ product, changes }: ImportProduct): string[] {
     if (!product) return changes.map(describeChange);
-    const { price, stock, paused, opens_at, max_per_buyer_in_group: limit } = product;
-    let sale = "on sale immediately";
-    if (paused) sale = "paused";
-    else if (opens_at && Date.parse(opens_at) > Date.now()) sale = `opens ${dateTime(opens_at)}`;
-    else if (!isOpenNow(product)) sale = "closed";
+    const { price, stock, max_per_buyer_in_group: limit } = product;
+    let sale = describeOpening(product);
     if (limit) sale += `, ${count(limit)} per customer`;
     return [`${plural(stock, "unit")} at ${money(price.amount, price.currency)}, ${sale}`];
 }

@@ -52,8 +52,8 @@ function Actions(props: { product: Product; onChange: () => void }): JSX.Element
     return (
         <>
             {archive}
-            {product.status === "paused" ? (
-                <DialogButton label="Resume">
+            {product.status === "paused" || product.status === "draft" ? (
+                <DialogButton label={product.draft ? "Publish" : "Resume"}>
                     {(close) => <ResumeDialog {...props} onClose={close} />}
                 </DialogButton>
             ) : (

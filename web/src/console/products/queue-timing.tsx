@@ -11,7 +11,7 @@ const POLL_MS = 30_000;
 
 function describeMismatch(queue: Queue, products: Product[]): string | null {
     const offered = products.filter(
-        ({ status, requires_code }) => !requires_code && status !== "closed" && status !== "archived",
+        ({ status, requires_code }) => !requires_code && !["closed", "archived", "draft"].includes(status),
     );
     if (offered.length === 0) return null;
     // Times that have passed count as equal.

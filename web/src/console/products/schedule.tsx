@@ -18,16 +18,29 @@ export function ScheduleDialog({ product, onChange, onClose }: ProductDialogProp
         closes_at: closingParser(form.values.opens_at, stored.closes_at),
     };
 
-    async function submit(): Promise<void> {
+    async function submit(): Promise<JSX.Element | null> {
         const times = form.parse(parsers);
         const patch: ProductPatch = {};
         for (const name of ["opens_at", "closes_at"] as const) {
             if (times[name] !== stored[name]) patch[name] = times[name];
         }
 
-        await client.products.update(product.id, patch);
+        const saved = await client.products.update(product.id, patch);
         toast("Schedule saved");
         onChange();
+
+        const opensLater =
+            saved.opens_at &&
+            Date.parse(saved.opens_at) > Math.max(Date.now(), Date.parse(times.opens_at ?? "") || 0);
+        const closesEarlier =
+            saved.closes_at && Date.parse(saved.closes_at) < (Date.parse(times.closes_at ?? "") || Infinity);
+        const limit = (opensLater && "opens_at" in patch) || (closesEarlier && "closes_at" in patch);
+        return limit ? (
+            <Notice tone="warning">
+                The sale's times apply too, so the product is not on sale outside them. To change them, choose
+                “Schedule” on the sale's page.
+            </Notice>
+        ) : null;
     }
 
     const willBeOpen = tryParse(() =>
@@ -36,7 +49,7 @@ export function ScheduleDialog({ product, onChange, onClose }: ProductDialogProp
             closes_at: parsers.closes_at(form.values.closes_at),
         }),
     );
-    const opens = willBeOpen === true && !isOpenNow(product) && product.status !== "paused";
+    const opens = willBeOpen === true && !isOpenNow(product) && !["paused", "draft"].includes(product.status);
     const stops = willBeOpen === false && ["open", "sold_out"].includes(product.status);
     return (
         <FormDialog

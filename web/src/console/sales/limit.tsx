@@ -1,8 +1,6 @@
 // How many units of a sale one customer may buy in all.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
-import type { Product, ProductPatch } from "@flashsale/client";
 import { plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
 import { TextField, useForm } from "../kit/form";
@@ -30,27 +28,18 @@ export function describeLimit(sale: Sale): string {
     return `${plural(limit, "unit")} in all${note}`;
 }
 
-/** Changes a product's copies of the limit, which would hold back a higher one. A limit of its own stays. */
-function follow(product: Product, previous: number | null, limit: number | null): ProductPatch | null {
-    const { max_per_buyer, max_per_buyer_in_group } = product;
-    const isCopy = max_per_buyer === previous || max_per_buyer === max_per_buyer_in_group;
-    const own = limit && isCopy ? limit : max_per_buyer;
-
-    if (own === max_per_buyer && !max_per_buyer_in_group) return null;
-    return { max_per_buyer: own, max_per_buyer_in_group: null };
-}
-
 export function LimitDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.Element {
     const { group, max_per_buyer } = sale.settings;
-    const [previous] = useState(limitOf(sale));
-    const form = useForm({ limit: String(previous ?? "") });
+    const form = useForm({ limit: String(limitOf(sale) ?? "") });
 
     async function submit(): Promise<void> {
         const { limit } = form.parse({ limit: optional(parseCount) });
 
         // The sale's limit comes first, so that it covers the products when they lose theirs.
         if (limit ?? max_per_buyer) await client.groups.update(group, { max_per_buyer: limit });
-        await updateProducts(group, (product) => follow(product, previous, limit));
+        await updateProducts(group, (product) =>
+            product.max_per_buyer_in_group ? { max_per_buyer_in_group: null } : null,
+        );
 
         toast("Limit saved");
         onChange();

@@ -113,7 +113,9 @@ function Name({ sale: { group, title }, images }: { sale: GroupSummary; images?:
     );
 }
 
-function State({ sale: { state, opens_at, closes_at } }: { sale: GroupSummary }): JSX.Element {
+function State({ sale }: { sale: GroupSummary }): JSX.Element {
+    const { paused, opens_at, closes_at } = sale;
+    const state = paused ? "paused" : sale.state;
     const isRunning = state === "on_sale" || state === "entries_open";
     return (
         <>

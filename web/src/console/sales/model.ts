@@ -20,10 +20,11 @@ export function drawBeforeClosing({ mode, draw }: Access): Draw | undefined {
     return mode === "draw" && (draw?.status === "scheduled" || draw?.status === "open") ? draw : undefined;
 }
 
-/** Returns the products that decide a sale's times. A presale's do so only if there are no others. */
+/** Returns the products that decide a sale's times. A presale's do so only if there are no others, and drafts last. */
 export function leadingProducts(products: Product[]): Product[] {
-    const open = products.filter(({ requires_code }) => !requires_code);
-    return open.length > 0 ? open : products;
+    const published = products.filter(({ draft }) => !draft);
+    const open = published.filter(({ requires_code }) => !requires_code);
+    return [open, published].find(({ length }) => length > 0) ?? products;
 }
 
 /** Returns the earliest opening and the latest closing. Null means that a product has none. */
@@ -43,4 +44,18 @@ export async function updateProducts(
         const patch = product.status !== "archived" && patchOf(product);
         if (patch) await client.products.update(product.id, patch);
     }
+}
+
+/** Returns why a new product cannot have one of `skus`, if a running sale has it. A count could not tell them apart. */
+export async function findSoldSku(
+    skus: (string | null | undefined)[],
+    ownId?: string,
+): Promise<string | undefined> {
+    for (const sku of skus.filter((sku) => typeof sku === "string")) {
+        for await (const { id, status } of client.products.list({ sku, limit: 100, consistent: true })) {
+            if (id !== ownId && status !== "archived" && status !== "closed")
+                return `The product ${id} has the SKU "${sku}". Archive it first, or use another SKU.`;
+        }
+    }
+    return undefined;
 }

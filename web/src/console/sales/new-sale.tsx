@@ -1,7 +1,7 @@
 // The form that sets up a whole sale.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { FlashsaleError, type GroupDescription } from "@flashsale/client";
 import { Button, Notice } from "../../shared/controls";
 import { PhotoField } from "../images/photo-field";
@@ -24,6 +24,7 @@ import { ResellerFields } from "../products/access";
 import { PriceFields } from "../products/editor";
 import { isOpenNow, lacksProvider, NO_PROVIDER, PAYMENT_MODES, rememberPayment } from "../products/model";
 import { LIMIT_LABEL } from "./limit";
+import { findSoldSku } from "./model";
 import { initialValues, slug, staysPaused, toDescription, type Values } from "./plan";
 import { SizeFields } from "./sizes";
 import { MODE_SUMMARIES, MODES } from "./state";
@@ -58,12 +59,19 @@ async function upload(photos: Blob[]): Promise<string[]> {
     return [...ids];
 }
 
+/** What was typed into a form that was left before it created its sale. */
+let unsaved: Values | undefined;
+
 function SaleForm(): JSX.Element {
-    const form = useForm(initialValues());
+    const form = useForm(unsaved ?? initialValues());
     const { values, inputs } = form;
     const { busy, error, run } = useSubmission();
     const [isAddingPhotos, setAddingPhotos] = useState(false);
     const [sent, setSent] = useState<Sent>();
+
+    useLayoutEffect(() => {
+        unsaved = sent?.isCreated ? undefined : values;
+    }, [values, sent]);
 
     function changeTitle(title: string): void {
         inputs.title.onChange(title);
@@ -73,6 +81,7 @@ function SaleForm(): JSX.Element {
     async function create(body: GroupDescription, idempotencyKey: string): Promise<void> {
         try {
             await client.groups.create(body, { idempotencyKey });
+            unsaved = undefined;
             setSent({ body, isCreated: true });
         } catch (error) {
             if (!(error instanceof FlashsaleError)) throw error;
@@ -89,6 +98,9 @@ function SaleForm(): JSX.Element {
 
     async function submit(idempotencyKey: string): Promise<void> {
         const body = sent?.body ?? toDescription(form);
+        const taken = !sent && (await findSoldSku(body.products.map(({ sku }) => sku)));
+        if (taken) form.reject({ sizes: taken });
+
         const photos = await upload(values.photos);
         if (!sent?.isCreated) await create(body, idempotencyKey);
         rememberPayment(values.payment);

@@ -25,8 +25,12 @@ const MAIN_ACTIONS: Record<NonNullable<Group["state"]>, Action> = {
     ended: "Report",
 };
 
+/** The `state` of a raffle does not show a pause. */
+const stateOf = ({ state, paused }: Group): Group["state"] => (paused ? "paused" : state);
+
 export function Overview({ sale, onChange }: SaleProps): JSX.Element {
-    const { group, state, image_url } = sale.settings;
+    const { group, image_url } = sale.settings;
+    const state = stateOf(sale.settings);
     const images = useLoad("images", (signal) => client.images.list({ signal }));
     return (
         <section class="card sale-overview" aria-label="State">
@@ -42,13 +46,17 @@ export function Overview({ sale, onChange }: SaleProps): JSX.Element {
     );
 }
 
-function describe({ settings, access }: Sale): string {
+function describe(sale: Sale): string {
+    const { settings, access } = sale;
     const { state, opens_at, closes_at, totals } = settings;
     const { mode, draw } = access;
     const isAhead = (time: string | undefined): time is string => !!time && Date.parse(time) > Date.now();
     const [opens, closes] = mode === "draw" ? ["Entries open", "Entries close"] : ["Opens", "Closes"];
     const opening = isAhead(opens_at) ? `${opens} on ${dateTime(opens_at)}. ` : "";
     const closing = isAhead(closes_at) ? `${closes} on ${dateTime(closes_at)}.` : "";
+
+    if (settings.paused && mode === "draw")
+        return `The raffle goes on, but runners-up get no offers until you resume the sale. ${describe({ ...sale, settings: { ...settings, paused: false } })}`;
 
     switch (state) {
         case "scheduled":
@@ -80,7 +88,8 @@ function describe({ settings, access }: Sale): string {
 
 function Actions(props: SaleProps): JSX.Element {
     const { settings, access, products } = props.sale;
-    const { group, state } = settings;
+    const { group } = settings;
+    const state = stateOf(settings);
     const canChange = useSession().canEdit && products.length > 0;
     const isRunning = canChange && state !== "ended";
     const isPaused = state === "paused" || products.every(({ status }) => status === "paused");
@@ -151,12 +160,11 @@ export function ResumeDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.
     return (
         <FormDialog title="Resume the sale?" submitLabel="Resume sale" onSubmit={submit} onClose={onClose}>
             <p>
-                Every paused product of{" "}
                 <strong>
                     <SaleTitle group={group} />
                 </strong>{" "}
-                goes on sale {isEarly ? `on ${dateTime(opens_at)}` : "now"}, unless its own schedule says
-                otherwise. That includes products that were paused individually.
+                goes on sale {isEarly ? `on ${dateTime(opens_at)}` : "now"}, except for drafts. After “Pause
+                sale”, the products that were paused by themselves stay paused.
             </p>
         </FormDialog>
     );

@@ -69,11 +69,11 @@ export function slug(text: string, charactersMax = LINK_CHARACTERS_MAX): string 
 
 /** Returns an id that none of `others` has. Different sizes, such as "42" and "42+", can have the same slug. */
 export function productId(group: string, size: string, others: { id: string }[]): string {
-    const taken = new Set(others.map(({ id }) => id));
+    const taken = new Set(others.map(({ id }) => id.toLowerCase()));
     const stem = `${group}.${slug(size, SIZE_CHARACTERS_MAX) || "item"}`;
 
     let id = stem;
-    for (let number = 2; taken.has(id); number++) id = `${stem}_${number}`;
+    for (let number = 2; taken.has(id.toLowerCase()); number++) id = `${stem}_${number}`;
     return id;
 }
 
@@ -163,7 +163,6 @@ export function toDescription(form: Form<Values>): GroupDescription {
             position: 100 * (products.length + 1),
             // The products' time covers winners and runners-up, whereas the draw's would cover only winners.
             offer_seconds: parsed.offer_seconds,
-            paused: staysPaused(values),
         });
     }
 
@@ -174,5 +173,5 @@ export function toDescription(form: Form<Values>): GroupDescription {
     };
     const max_orders_per_card = mode === "draw" && values.limits_cards ? 1 : null;
     const settings = { title, description, listed: values.listed, max_per_buyer: limit, max_orders_per_card };
-    return { group, products, settings, access: access[mode], opens_at };
+    return { group, products, settings, access: access[mode], opens_at, paused: staysPaused(values) };
 }

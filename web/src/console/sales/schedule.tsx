@@ -37,14 +37,23 @@ function unopened(queue: Queue | null | undefined): Queue | undefined {
     return queue?.opens_at && Date.parse(queue.opens_at) > Date.now() ? queue : undefined;
 }
 
-/** The server moves a queue by itself only where that is harmless. It never opens one. */
-async function moveQueue(group: string, opens_at: string | null | undefined): Promise<void> {
-    const queue = unopened((await client.groups.retrieveAccess(group)).queue);
-    if (!queue || (opens_at && Date.parse(opens_at) === Date.parse(queue.opens_at ?? ""))) return;
-
+function setOpening(group: string, queue: Queue, opens_at: string | null | undefined): Promise<unknown> {
     const { max_active, admit_per_minute, admission_seconds, max_waiting, paused, message } = queue;
     const kept = { max_active, admit_per_minute, admission_seconds, max_waiting, paused, message };
-    await client.groups.setAccess(group, { mode: "queue", ...kept, opens_at });
+    return client.groups.setAccess(group, { mode: "queue", ...kept, opens_at });
+}
+
+/** Overrules the server, which guesses from a presale whether a queue moves with its sale. Omit the time for that. */
+async function moveQueue(group: string, opens_at?: string | null): Promise<void> {
+    const queue = unopened((await client.groups.retrieveAccess(group)).queue);
+    if (queue) await setOpening(group, queue, opens_at);
+}
+
+/** The first request lifts only the sale's own pause, if it has one. */
+async function resume(group: string, idempotencyKey: string): Promise<void> {
+    await client.groups.resume(group, { idempotencyKey });
+    if ((await client.groups.retrieve(group)).paused)
+        await client.groups.resume(group, { idempotencyKey: `${idempotencyKey}-products` });
 }
 
 export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.Element {
@@ -87,6 +96,8 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
         closes_at: (text: string) => {
             if (draw && text && text <= values.draw_closes_at)
                 throw new InputError("Choose a time after the entries close.");
+            if (settings.state === "ended" && text && !isChanged("closes_at"))
+                throw new InputError("The sale has ended. To open it again, choose a later time or none.");
             return closingParser(values.opens_at, stored.closes_at)(text);
         },
     };
@@ -99,17 +110,22 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
         const times: Schedule = Object.fromEntries(names.map((name) => [name, parsed[name]]));
         if (draw) times.draw_closes_at = parsed.draw_closes_at;
 
-        const { warnings = [], warning_codes = [] } = await client.groups.schedule(settings.group, times, {
-            idempotencyKey,
-        });
-        if (movesQueue) await moveQueue(settings.group, parsed.opens_at);
+        const { group } = settings;
+        const keepsQueue = asksAboutQueue && !takesQueue;
+        // A queue without its own time would open with the sale, which cannot be undone.
+        if (keepsQueue) await moveQueue(group, queue.opens_at);
+        const result = await client.groups.schedule(group, times, { idempotencyKey });
+        if (asksAboutQueue) await moveQueue(group, keepsQueue ? queue.opens_at : undefined);
+        if (opens && settings.paused) await resume(group, idempotencyKey);
         toast("Schedule saved");
         onChange();
 
         // The server's warning about the queue is from before its move.
+        const { changed, warnings = [], warning_codes = [] } = result;
         const current = warnings.filter(
             (_, index) => !movesQueue || warning_codes[index] !== "queue_not_moved",
         );
+        if (changed === 0 && !draw) current.push("no product has changed, because each has its own times");
         if (current.length === 0) return null;
         return (
             <>
@@ -130,11 +146,11 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
         }),
     );
     const leading = leadingProducts(products);
-    const isWaiting = draw ? draw.status === "scheduled" : !leading.every(isOpenNow);
+    const isWaiting = draw ? draw.status === "scheduled" : !leading.some(isOpenNow);
     const isOpen = draw ? !isWaiting : settings.state !== "drawing" && !queue && leading.some(isOpenNow);
     const reopens = isChanged("closes_at") && !draw && !leading.some(isOpenNow);
     const opens = willBeOpen === true && (reopens || (isChanged("opens_at") && isWaiting));
-    const replacesOwnTimes = (["opens_at", "closes_at"] as const).some(
+    const hasOwnTimes = (["opens_at", "closes_at"] as const).some(
         (name) => isChanged(name) && new Set(products.map((product) => product[name])).size > 1,
     );
     return (
@@ -178,17 +194,17 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
                 hint="Leave empty to stay open."
                 {...inputs.closes_at}
             />
-            <p class="muted">A time that you change applies to every product in the sale.</p>
-            {replacesOwnTimes && (
-                <Notice tone="warning">
-                    The products have different times, as in a presale. Saving gives them all the same one.
+            {hasOwnTimes && (
+                <Notice tone="info">
+                    The products have different times. The first to open and the last to close move with the
+                    sale, and the others keep their own.
                 </Notice>
             )}
             {settings.state === "drawing" && <Notice tone="warning">{STILL_DRAWS}</Notice>}
             {opens && (
                 <Notice tone="warning">
-                    {draw ? "Buyers can enter" : "Every product that is not paused is on sale"} as soon as you
-                    save.{" "}
+                    {settings.paused && "This also resumes the sale. "}
+                    {draw ? "Buyers can enter" : "Buyers can reserve"} as soon as you save.{" "}
                     {queue && !movesQueue && "Until the queue opens, only the buyers of a presale can buy."}
                 </Notice>
             )}
@@ -218,7 +234,7 @@ export function EndDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.Ele
 
     async function closeProducts(idempotencyKey: string): Promise<void> {
         const now = await readServerTime(group);
-        const opensLater = products.some(({ opens_at }) => opens_at && Date.parse(opens_at) >= now);
+        const opensLater = Date.parse(timesOf(products).opens_at ?? "") >= now;
         closing.current ??= { closes_at: new Date(now).toISOString(), ...(opensLater && { opens_at: null }) };
         await client.groups.schedule(group, closing.current, { idempotencyKey });
     }

@@ -30,9 +30,9 @@ const TEXTS: Record<Code, [problem: string, remedy: string]> = {
 
 export function SetupWarnings({ sale, onChange }: SaleProps): JSX.Element | null {
     const { canEdit } = useSession();
-    const { state, totals, setup_warnings = [] } = sale.settings;
+    const { state, paused, totals, setup_warnings = [] } = sale.settings;
     // The overview offers "Resume sale" then.
-    const isPaused = state === "paused" || sale.products.every(({ status }) => status === "paused");
+    const isPaused = !!paused || sale.products.every(({ status }) => status === "paused");
     const codes = setup_warnings.filter((code) => code !== "paused_products" || !isPaused);
     if (codes.length === 0) return null;
 

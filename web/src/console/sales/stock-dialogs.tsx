@@ -12,7 +12,7 @@ import { InputError, optional, parseAmount, parseCount, parseText } from "../kit
 import { draftParsers, toDraft } from "../products/draft";
 import { PriceFields } from "../products/editor";
 import { confirmWrite, isOpenNow, isStale } from "../products/model";
-import { type Sale, type SaleDialogProps, updateProducts } from "./model";
+import { findSoldSku, type Sale, type SaleDialogProps, timesOf } from "./model";
 import { productId, productName } from "./plan";
 import { sharedStart } from "./titles";
 
@@ -22,7 +22,6 @@ const INHERITED = [
     "description",
     "image_url",
     "payment",
-    "opens_at",
     "closes_at",
     "hold_seconds",
     "offer_seconds",
@@ -30,7 +29,7 @@ const INHERITED = [
     "buyer_can_edit",
     "require_charges",
     "requires_code",
-    "max_per_buyer_in_group",
+    "draft",
 ] as const;
 
 function articleOptions(articles: Article[]): Record<string, string> {
@@ -45,15 +44,23 @@ function nameSize(siblings: Product[], title: string | null, size: string): stri
     return start ? `${start.title}${start.separator}${size}` : productName(first, size);
 }
 
-/** Returns the terms that a new size takes over from `model`, one of its `siblings`. */
-function inheritTerms(model: Product, siblings: Product[], { settings }: Sale): Partial<ProductDescription> {
+/** Returns the terms that a new size takes over from `model`, one of its `siblings`. The sale provides the others. */
+function inheritTerms(
+    model: Product,
+    siblings: Product[],
+    { settings, products }: Sale,
+): Partial<ProductDescription> {
     const position = Math.max(...siblings.map((sibling) => sibling.position ?? Infinity)) + 1;
+    const opensApart = model.opens_at !== timesOf(products).opens_at;
+    const isPausedApart =
+        siblings.every(({ status }) => status === "paused") && (opensApart || !settings.paused);
     return {
         ...Object.fromEntries(INHERITED.map((name) => [name, model[name]])),
-        max_per_buyer: settings.max_per_buyer ?? model.max_per_buyer,
+        ...(opensApart && { opens_at: model.opens_at }),
+        ...(isPausedApart && { paused: true }),
+        ...(!settings.max_per_buyer && { max_per_buyer: model.max_per_buyer }),
         // With a position, the size would precede a sibling that has none.
         position: Number.isFinite(position) ? position : null,
-        paused: siblings.every(({ status }) => status === "paused"),
     };
 }
 
@@ -67,11 +74,13 @@ export function AddSizeDialog({ sale, onChange, onClose }: SaleDialogProps): JSX
     const quotas = useLoad(group, (signal) => client.quotas.list(group, { signal }));
 
     const siblings = articles.find(({ productId }) => productId === values.article)?.products ?? [];
-    const model = siblings.at(-1);
+    const model = siblings.findLast(({ draft }) => !draft) ?? siblings.at(-1);
     if (!model) return null;
     const { amount, currency } = model.price;
     const terms = inheritTerms(model, siblings, sale);
     const name = nameSize(siblings, title, values.size.trim());
+
+    const isPaused = terms.paused ?? sale.settings.paused;
 
     function parseSize(text: string): string {
         const size = parseText(text);
@@ -94,6 +103,8 @@ export function AddSizeDialog({ sale, onChange, onClose }: SaleDialogProps): JSX
             sku: optional(parseSku),
         });
         const id = productId(group, size, existing);
+        const taken = await findSoldSku([fields.sku], id);
+        if (taken) form.reject({ sku: taken });
         const body = { ...terms, ...fields, name, price: { amount: price ?? amount, currency } };
 
         try {
@@ -129,12 +140,12 @@ export function AddSizeDialog({ sale, onChange, onClose }: SaleDialogProps): JSX
             />
             <p class="muted">
                 It gets the times and other terms of {isolate(model.name)}
-                {terms.paused && ", and is paused like it"}.
+                {isPaused && ", and is paused like it"}.
             </p>
             {!!quotas.data?.data.length && (
                 <Notice tone="warning">No quota limits the new size until you add it to one.</Notice>
             )}
-            {!terms.paused && isOpenNow(terms) && sale.access.mode !== "draw" && (
+            {!isPaused && !terms.draft && isOpenNow(model) && sale.access.mode !== "draw" && (
                 <Notice tone="warning">It is on sale as soon as you add it.</Notice>
             )}
         </FormDialog>
@@ -153,16 +164,14 @@ export function PricesDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.
     const byAmount = chosen.map(({ price }) => price).sort((a, b) => a.amount - b.amount);
     const prices = [...new Set(byAmount.map(({ amount, currency }) => money(amount, currency)))];
 
-    async function submit(): Promise<void> {
+    async function submit(idempotencyKey: string): Promise<void> {
         const parsers = draftParsers({ ...toDraft({}), currency: values.currency }, storedCurrency);
         const { price: amount, currency } = form.parse({ price: parsers.price, currency: parsers.currency });
 
-        await updateProducts(settings.group, ({ id, price }) => {
-            const isChosen = !article || chosen.some((product) => product.id === id);
-            const isDone = price.amount === amount && price.currency === currency;
-            return isChosen && !isDone ? { price: { amount, currency } } : null;
-        }).finally(onChange);
+        const change = { price: { amount, currency }, products: article?.products.map(({ id }) => id) };
+        await client.groups.changePrices(settings.group, change, { idempotencyKey });
         toast("Prices saved");
+        onChange();
     }
 
     return (

@@ -35,6 +35,7 @@ impl ModelShard {
             status: self.product_status(id),
             quota_room: Default::default(),
             stock: self.stock(id),
+            own_terms: Default::default(),
             created_at: product.created_at,
         }
     }

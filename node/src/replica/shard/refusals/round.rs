@@ -127,10 +127,13 @@ pub fn draft_refusals(
         let reserve = attempt.reserve;
         let refusal = check.refusal(attempt, scope_hash, buyer_hash)?;
 
-        // A code lifts these two refusals, and the leader may know a code that this node does not. The round carries
+        // A code lifts these refusals, and the leader may know a code that this node does not. The round carries
         // no codes, so the leader could not tell.
         if reserve.code().is_some()
-            && matches!(without_line(&refusal), Refusal::NotFound | Refusal::NotAdmitted(_))
+            && matches!(
+                without_line(&refusal),
+                Refusal::NotFound | Refusal::NotAdmitted(_) | Refusal::SaleNotStarted { .. }
+            )
         {
             return None;
         }

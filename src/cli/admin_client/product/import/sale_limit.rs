@@ -27,8 +27,13 @@ pub(super) async fn warn_if_missing(api: &ApiClient, plan: &mut ImportPlan, stor
         created.iter().filter(|(_, body)| body["lanes"].as_u64() > Some(1)).map(|(it, _)| &it.id);
     let stored_with_lanes = stored.iter().filter(|product| product.lanes > 1).map(|product| &product.id);
     let with_lanes: HashSet<_> = new_with_lanes.chain(stored_with_lanes).map(|id| group_of(id)).collect();
+    let stored_with_limit = stored.iter().filter(|product| product.max_per_buyer_in_group.is_some());
+    let with_limit: HashSet<_> = stored_with_limit.map(|product| group_of(&product.id)).collect();
     let mut unlimited = Vec::from_iter(created.iter().filter(|(planned, body)| {
-        body["max_per_buyer_in_group"].is_null() && !with_lanes.contains(group_of(&planned.id))
+        let group = planned.group();
+        let is_limited =
+            body.get("max_per_buyer_in_group").map_or(with_limit.contains(group), |it| !it.is_null());
+        !is_limited && !with_lanes.contains(group)
     }));
 
     let stored_groups: HashSet<_> = stored.iter().map(|product| group_of(&product.id)).collect();

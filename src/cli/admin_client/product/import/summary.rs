@@ -75,9 +75,12 @@ fn describe_planned_product(PlannedProduct { id, action, .. }: &PlannedProduct) 
         ImportAction::Unchanged => None,
         ImportAction::Create { product } => {
             let price = format_price(&PriceJson::deserialize(&product["price"]).ok()?);
-            let details = ["sku", "stock", "opens_at", "closes_at", "paused"].iter();
-            let details: String =
-                details.filter_map(|field| Some(format!(", {field} {}", product.get(field)?))).collect();
+            let details = ["sku", "stock", "opens_at", "closes_at", "paused", "draft"].iter();
+            let details: String = details
+                .filter_map(|field| {
+                    Some(format!(", {field} {}", product.get(field).filter(|it| !it.is_null())?))
+                })
+                .collect();
             Some(format!("create {id}: {}, {price}{details}", product["name"]))
         }
         ImportAction::Update { changes, .. } => Some(format!(

@@ -57,7 +57,12 @@ impl AccessOperator {
                 offer_duration,
                 ..ProductDetails::default()
             };
-            let save = SaveProduct { put: product.put_command.clone(), details, paused: None };
+            let save = SaveProduct {
+                put: product.put_command.clone(),
+                details,
+                inherited: Default::default(),
+                paused: None,
+            };
             let result = self.client.submit(product.shard, Command::SaveProduct(Box::new(save)), None).await;
             if result.and_then(into_response).is_none() {
                 return false;

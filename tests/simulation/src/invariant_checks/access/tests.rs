@@ -63,7 +63,12 @@ impl SaleFixture {
             SaleFixture { check: AccessCheck::new(ShardId(0), randomness_beacon()), now: 1, log_index: 0 };
         sale.run(Command::InitShard(InitShard { secret: [7; 16] }));
         sale.run(Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }));
-        sale.run(Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })));
+        sale.run(Command::SaveProduct(Box::new(SaveProduct {
+            put,
+            details,
+            inherited: Default::default(),
+            paused: None,
+        })));
         sale
     }
 
