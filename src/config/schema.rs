@@ -277,7 +277,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("mail.notify", Text, Derived("`mail.reply_to`, or else `mail.from`"), "an address like \"orders@example.org\""),
     setting("mail.rate", Text, Fixed("10/s"), "a rate like \"10/s\", \"100/m\" or \"500/h burst 20\", each number from 1 to 1000000"),
     setting("mail.connections", Integer, Fixed("2"), "a number from 1 to 32"),
-    setting("mail.disabled", TextList, EMPTY_LIST, "a list of \"confirmation\", \"expired\", \"turn\", \"offer\", \"draw_win\", \"draw_loss\", \"refund\", \"withdrawal\", \"withdrawal_notice\", \"order_cancellation\", \"sale_cancellation\" and \"wait_cancellation\""),
+    setting("mail.disabled", TextList, EMPTY_LIST, "a list of \"confirmation\", \"expired\", \"turn\", \"offer\", \"draw_win\", \"draw_loss\", \"exchange\", \"refund\", \"withdrawal\", \"withdrawal_notice\", \"order_cancellation\", \"sale_cancellation\" and \"wait_cancellation\""),
     setting("mail.also_send", TextList, EMPTY_LIST, "a list of kinds of mail, as in `mail.disabled`"),
     setting("mail.templates", Text, Derived("none: the built-in layouts"), "a directory of files like confirmation.html, relative to the configuration file"),
     setting("mail.timezone", Text, Fixed("UTC"), "a time zone like \"Europe/Berlin\""),

@@ -234,6 +234,11 @@ async fn every_client_command_works_against_the_admin_listeners() {
         .run_cli(&NODE_IDS, "token revoke nobody")
         .await
         .assert_fails(1, "no token with that name");
+    operator
+        .run("product put shoe.big --name Big --price 1 --currency usd --stock 1 --payment none", "")
+        .await;
+    operator.run_refused(&format!("order exchange {order} --to shoe.big"), "another price").await;
+    operator.run("order export-refunds --since 2020-01-01T00:00Z", "tax_amount").await;
     operator.run(&format!("order return {order} --quantity 1"), "1 back on sale").await;
     operator.run(&format!("order refund {order} --amount 100"), "").await;
     operator.wait_for(&format!("order show {order}"), "succeeded").await;

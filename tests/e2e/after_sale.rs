@@ -49,7 +49,7 @@ async fn sale_in_lanes_is_reported_and_cancelled_and_a_token_is_revoked() {
     assert_eq!(packing_list.lines().count(), 1, "{packing_list}");
     let export = cluster.run_cli(&NODE_IDS, "order export").await.stdout;
     assert!(export.contains(",\"quantity_to_ship\",\"sale_cancelled\""), "{export}");
-    assert_eq!(export.lines().filter(|row| row.ends_with(",\"0\",\"true\",\"\"")).count(), 6, "{export}");
+    assert_eq!(export.lines().filter(|row| row.contains(",\"0\",\"true\",\"\"")).count(), 6, "{export}");
     let list = cluster.run_cli(&NODE_IDS, "order list").await.stdout;
     assert_eq!(list.matches(" 0 (sale cancelled)").count(), 6, "{list}");
     let funnel = json!({

@@ -40,6 +40,38 @@ test("an alarm leads to a refund of unknown outcome, which can be abandoned", as
     expect(await refund()).toMatchObject({ status: "failed", failure_reason: "abandoned" });
 });
 
+test("exchanges a size, takes the old one back, and exports the refund", async ({ page, cluster }) => {
+    for (const size of ["42", "43"]) await cluster.product(`clog.${size}`, { name: `Clog ${size}` });
+    await cluster.product("clog.gold", { name: "Golden clog", price: { amount: 99_900, currency: "eur" } });
+    const order = await buy(cluster, "clog.42", "uma", { quantity: 1 });
+    await cluster.call("PATCH", "/v1/products/clog.42", { name: "Sandal 42" });
+    await signIn(page, cluster, `#/orders/${order.id}`);
+    await expect(rowsOf(page, "Items")).toHaveText([/Clog 42/]);
+
+    const dialog = await open(page, "Exchange");
+    await expect(dialog.getByLabel("New product").getByRole("option")).toHaveText([/Choose/, /Clog 43/]);
+    await dialog.getByLabel("New product").selectOption("clog.43");
+    await inspect(page, "order-exchange");
+    await submit(page, "Exchange");
+    await expect(rowsOf(page, "Items")).toHaveText([/Clog 43/]);
+    await expect(rowsOf(page, "Exchanges").getByRole("cell").nth(3)).toHaveText("0");
+
+    await open(page, "Return");
+    await submit(page, "Return 1 unit");
+    await expect(rowsOf(page, "Exchanges").getByRole("cell").nth(3)).toHaveText("1");
+    // An order in test mode has nothing to ship.
+    await expect(unitsOf(page, "Clog 43")).toHaveText(["1", "0", "0", "0"]);
+    await inspect(page, "order-exchanged");
+
+    await cluster.call("POST", `/v1/orders/${order.id}/refunds`, { amount: 500 });
+    await expect(rowsOf(page, "Refunds")).toContainText("Succeeded");
+    await page.goto(`${cluster.adminUrl}/console#/orders?group=clog`);
+    await (await open(page, "Export")).getByLabel("Content").selectOption("Refunds");
+    await page.getByRole("dialog").getByLabel("CSV").check();
+    await inspect(page, "export-refunds");
+    expect((await exported(page)).text).toMatch(new RegExp(`tax_amount[^]*${order.id}`));
+});
+
 test("finds an order, refunds it once and records a return", async ({ page, cluster }) => {
     await cluster.product("boot.42", { max_per_buyer: 3 });
     const [order] = await Promise.all([

@@ -1,7 +1,7 @@
 //! Finds orders by what a buyer can tell a shop: an email address, a name, or the id of the order or payment.
 //!
-//! An order and a search both reduce to terms, and they match if they share one. The archive's index stores
-//! hashes of terms, so a change to the terms needs a new version of that index.
+//! An order and a search both reduce to terms. They match if they share one, or if the order has every word of the
+//! search. The archive's index stores hashes of terms, so a change to the terms needs a new version of that index.
 
 use std::fmt;
 
@@ -62,9 +62,12 @@ impl SearchedFields<'_> {
     }
 }
 
+fn is_joiner(c: char) -> bool {
+    matches!(c, '-' | '\'' | '.' | '\u{2010}'..='\u{2015}')
+}
+
 /// Splits a name into words. A word such as `meyer-landrut` or `d'arc` is followed by its parts.
 fn words_of(name: &str) -> impl Iterator<Item = &str> {
-    let is_joiner = |c| matches!(c, '-' | '\'' | '.' | '\u{2010}'..='\u{2015}');
     let words = name.split([' ', ',', ';', '/', '&', '(', ')', '"', '·', '・']);
     let with_parts = words.flat_map(move |word| {
         [word].into_iter().chain(word.split(is_joiner).filter(move |&part| part != word))
@@ -110,13 +113,27 @@ impl OrderSearch {
         Some(OrderSearch { terms, id: bare.parse().ok() })
     }
 
+    /// Returns the words of a name that has several, without those that join others.
+    fn words(&self) -> Vec<&str> {
+        let name = self.terms.iter().max_by_key(|term| term.len()).filter(|term| !term.contains('@'));
+        let mut words = Vec::from_iter(name.into_iter().flat_map(|name| words_of(name)));
+        words.retain(|word| !word.contains(is_joiner));
+        if words.len() > 1 && self.id.is_none() { words } else { Vec::new() }
+    }
+
     /// Returns the terms to look up. Every matching order has one of them.
     pub fn index_terms(&self) -> impl Iterator<Item = String> {
-        self.terms.iter().cloned().chain(self.id.map(|id| fold_text(&id.number())))
+        // A longer word is likely to be rarer.
+        let word = self.words().into_iter().max_by_key(|word| word.len()).map(str::to_owned);
+        self.terms.iter().cloned().chain(word).chain(self.id.map(|id| fold_text(&id.number())))
     }
 
     pub fn matches(&self, order: &OrderView) -> bool {
-        self.id == Some(order.id) || order.search_terms().iter().any(|term| self.terms.contains(term))
+        let terms = order.search_terms();
+        let words = self.words();
+        self.id == Some(order.id)
+            || terms.iter().any(|term| self.terms.contains(term))
+            || (!words.is_empty() && words.iter().all(|word| terms.iter().any(|term| term == word)))
     }
 }
 

@@ -3,9 +3,9 @@
 use super::commands::{
     abandon_checkout, abandon_payment, adjust_stock, archive_orders, cancel, cancel_free_order,
     change_product_group, change_status, checkout, clear_order, confirm, create_sale, edit_order,
-    edit_reservation, erase_buyer, event_consumers, init_shard, lane_transfer, pay, provider_event, purchase,
-    put_product, report_payment_task, request_withdrawal, resend_confirmation, reserve, return_units,
-    set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
+    edit_reservation, erase_buyer, event_consumers, exchange_units, init_shard, lane_transfer, pay,
+    provider_event, purchase, put_product, report_payment_task, request_withdrawal, resend_confirmation,
+    reserve, return_units, set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
 };
 use super::context::{ApplyContext, HandlerResult};
 use super::shared::refund;
@@ -87,6 +87,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResul
         Command::CountRefusals(counts) => reports::count_refusals(ctx, counts),
         Command::ResendConfirmation(order) => resend_confirmation::run(ctx, *order),
         Command::SetOrderNote(order, note) => edit_order::set_note(ctx, *order, note.as_ref()),
+        Command::ExchangeUnits(command) => exchange_units::run(ctx, command),
         Command::ClearOrder(order, reason) => clear_order::run(ctx, *order, *reason),
         Command::CreateToken(token) => operators::create_token(ctx, token),
         Command::Storefront(command) => storefront::run(ctx, command),

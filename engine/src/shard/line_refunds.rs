@@ -60,9 +60,11 @@ pub(super) fn amount_of(
     let step = *amount_step.max(&1);
     if remaining_units(order).iter().all(|line| units.contains(line)) {
         amount += order.price.amount.saturating_sub(line_amounts.iter().sum());
-        // Each earlier refund can have been rounded down to the step.
+        // Each earlier refund can have been rounded down to the step. An exchange shares the total among the
+        // lines again, which rounds differently.
+        let drift = if order.extension.exchanges.is_empty() { 0 } else { 2 };
         let rounding_max =
-            (step - 1).saturating_mul(order.refunded_units.iter().copied().map(u64::from).sum());
+            (step - 1 + drift).saturating_mul(order.refunded_units.iter().copied().map(u64::from).sum());
         if left <= amount.saturating_add(rounding_max) {
             return Ok(None);
         }
@@ -245,6 +247,23 @@ impl Shard {
         let promised = promised_units(&self.refund_views(order_slot), &self.products.at(product).id);
         let matched = refunds.extension.matched_units.get(index).copied().unwrap_or(0);
         (refunds.restocked_units[index] + promised).saturating_sub(matched)
+    }
+
+    /// Returns the returned units of a line that no refund stands for.
+    pub(super) fn unrefunded_returns(&self, order_slot: StorageSlot, index: usize) -> u32 {
+        let order = self.order_view(order_slot);
+        let line = &order.lines()[index];
+        let refunds = self.refund_views(order_slot);
+        let unfailed = Vec::from_iter(refunds.iter().filter(|refund| refund.status != RefundStatus::Failed));
+        let options = RestockOptions::default();
+        let written_off = written_off_units(
+            &order,
+            (index, &line.product),
+            &unfailed,
+            &options,
+            self.state_machine_version(),
+        );
+        unrefunded_returns(line.returned_units, order.refunded_units_of(index), written_off)
     }
 
     /// A return that restocks all its units may correct an earlier match, so the refunded units can still come back.

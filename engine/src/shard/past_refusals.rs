@@ -203,6 +203,7 @@ impl Command {
             | Command::Refund(_)
             | Command::AbandonRefund(..)
             | Command::ReturnUnits(_)
+            | Command::ExchangeUnits(_)
             | Command::SyncOrder(_)
             | Command::PaymentChanged(_)
             | Command::CancelFreeOrder(_)

@@ -163,7 +163,7 @@ impl Shard {
         let old_digest = self.order_digest(self.orders.at(slot));
         let old_sync_request = self.orders.at(slot).pending_sync_request();
         self.stats.remove_order(self.orders.at(slot), &self.products);
-        let old_tax = self.orders.at(slot).tax_total();
+        let old_part = self.part_in_report(slot);
         let was_held_back = self.has(Feature::Clearances) && !self.orders.at(slot).is_free_to_ship();
         let now = self.now;
         self.orders.change(slot, |order| {
@@ -175,7 +175,7 @@ impl Shard {
                 payment.marks.shipping_mut().clearance = payment.marks.shipping().clearance.granted(now);
             }
         });
-        self.count_tax_change(slot, old_tax);
+        self.count_order_change(slot, &old_part);
         self.note_order_change(slot);
         self.stats.add_order(self.orders.at(slot), &self.products);
         let new_digest = self.order_digest(self.orders.at(slot));

@@ -164,7 +164,13 @@ impl Shard {
         subtotal: u64,
         metadata: &Metadata,
     ) -> Option<Result<Quote, AddressProblem>> {
-        Some(self.rates_of(product)?.quote(subtotal, metadata))
+        let mut quote = self.rates_of(product)?.quote(subtotal, metadata);
+        if let Ok(quote) = &mut quote
+            && !self.has(Feature::PurchaseFacts)
+        {
+            quote.tax.extension = Default::default();
+        }
+        Some(quote)
     }
 
     /// If the product's group has a limit per card, returns the hash under which `card` counts, and whether it

@@ -9,6 +9,7 @@ use super::access::access_codes::CodeUse;
 use super::state_hash::DigestMixer;
 use crate::codec::{AlsoOmitted, OmittedIfDefault};
 use crate::types::cart::Line;
+use crate::types::exchange::Exchange;
 use crate::types::limits::ACTIVITIES_PER_ORDER;
 use crate::types::operator::Activity;
 use crate::types::sale::{CardHash, Tax};
@@ -96,11 +97,19 @@ pub(crate) struct OrderHistory {
     pub(crate) code_set: OmittedIfDefault<Option<CodeSetName>>,
     /// It is in no view of the order, so that it reaches no buyer, event or export.
     pub(crate) note: AlsoOmitted<Option<OrderNote>>,
+    pub(crate) extension: OrderHistoryExtension,
     /// Whether the cancellation of the order's sale was announced.
     pub(crate) is_cancellation_announced: bool,
     pub(crate) line_refunds: OmittedIfDefault<LineRefunds>,
     /// The round of the sale's cancellation that last started a refund.
     pub(crate) refund_round: u32,
+}
+
+crate::extension! {
+    pub(crate) struct OrderHistoryExtension {
+        /// Oldest first.
+        1 => pub(crate) exchanges: Vec<Exchange>,
+    }
 }
 
 /// What refunds of lines have done to an order. The lists have a number for each line.
@@ -245,6 +254,10 @@ impl OptionalFields {
 
     pub(crate) fn history(&self) -> Option<&OrderHistory> {
         self.details()?.history.as_deref()
+    }
+
+    pub(crate) fn exchanges(&self) -> &[Exchange] {
+        self.history().map_or(&[], |history| &history.extension.exchanges)
     }
 
     pub(crate) fn change_history(&mut self, change: impl FnOnce(&mut OrderHistory)) {

@@ -6,6 +6,7 @@ use super::access::AccessCommand;
 use super::access_code::{CodeCommand, CodeHash};
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use super::cart::ReserveExtras;
+use super::exchange::ExchangeUnits;
 use super::feature::Feature;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
@@ -136,6 +137,7 @@ pub enum Command {
     CreateSale(Box<CreateSale>),
     /// Ends a reason not to ship an order.
     ClearOrder(OrderId, ClearableReason),
+    ExchangeUnits(Box<ExchangeUnits>),
 }
 
 // Every attempt is copied as a command, so a larger variant must be boxed.

@@ -199,6 +199,7 @@ impl Command {
             Command::SetOrderNote(..) => Feature::OrderNotes.version(),
             Command::ResendConfirmation(_) => Feature::ResentConfirmations.version(),
             Command::ClearOrder(..) => Feature::Clearances.version(),
+            Command::ExchangeUnits(_) => Feature::Exchanges.version(),
             Command::RecordLoss(_) => Feature::LossNotices.version(),
             Command::AbandonRefund(..) => Feature::UnknownRefunds.version(),
             Command::InitShard(_)
@@ -278,6 +279,10 @@ impl Command {
             | Command::ResendConfirmation(order) => {
                 CommandPolicy { required_object: Some(RequiredObject::Order(*order)), ..default_policy }
             }
+            Command::ExchangeUnits(exchange) => CommandPolicy {
+                required_object: Some(RequiredObject::Order(exchange.order)),
+                ..default_policy
+            },
             Command::Storefront(command) => CommandPolicy {
                 is_idempotent: matches!(**command, StorefrontCommand::Upload { .. }),
                 ..default_policy
@@ -464,6 +469,7 @@ impl Command {
             | Command::CreateToken(_)
             | Command::SetOrderNote(..)
             | Command::ClearOrder(..)
+            | Command::ExchangeUnits(_)
             | Command::AbandonRefund(..)
             | Command::EraseBuyer(_) => {}
         }

@@ -210,6 +210,11 @@ features! {
         Drafts,
         PriceChanges,
         TrialCodes,
+        /// An edit of a hold keeps its charges unless its units or its destination change, and gets no outdated price.
+        ExactEdits,
+        /// A product keeps its former names and a tax its country, and a report has the totals that finance books.
+        PurchaseFacts,
+        Exchanges,
     }
 }
 

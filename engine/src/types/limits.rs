@@ -198,3 +198,9 @@ pub const PHOTOS_PER_ARTICLE: usize = 8;
 pub const GALLERY_ID_BYTES_MAX: usize = 64 << 10;
 /// How long an upload is kept for its first use.
 pub const UNUSED_IMAGE_RETENTION: DurationMillis = DurationMillis::from_secs(10 * 60);
+
+pub const EXCHANGES_PER_ORDER: usize = 100;
+/// Maximum number of earlier names that a product keeps for its orders.
+pub const FORMER_NAMES_MAX: usize = 16;
+/// Maximum number of pairs of a country and a rate for which a report has totals.
+pub const REPORT_TAX_RATES_MAX: usize = 2_000;

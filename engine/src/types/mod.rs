@@ -11,6 +11,7 @@ pub mod command_policy;
 pub(crate) mod decode;
 pub mod event;
 pub mod event_block;
+pub mod exchange;
 pub mod feature;
 pub mod gate;
 pub mod gate_options;

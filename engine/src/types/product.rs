@@ -113,10 +113,26 @@ pub struct ProductDetails {
 }
 
 crate::extension! {
-    #[derive(Copy)]
     pub struct ProductDetailsExtension {
         /// Whether the product is neither on sale nor shown to any buyer.
         1 => pub is_draft: bool,
+        /// The names under which the product may have been bought, each with its last moment, oldest first. The shard
+        /// keeps them, and ignores those in a command.
+        2 => pub former_names: Vec<(UnixMillis, ProductName)>,
+    }
+}
+
+impl ProductDetailsExtension {
+    pub(crate) fn add_former_name(&mut self, name: ProductName, now: UnixMillis) {
+        let names = &mut self.former_names;
+        names.push((now, name));
+        // The name that lasted the shortest goes, such as one with a typing error. Its orders get the next.
+        if names.len() > super::limits::FORMER_NAMES_MAX
+            && let Some(index) =
+                (1..names.len()).min_by_key(|&index| names[index].0.since(names[index - 1].0))
+        {
+            names.remove(index);
+        }
     }
 }
 
@@ -135,6 +151,7 @@ impl ProductDetails {
             .max(Feature::FreeCartLines.version_if(self.total_min.is_some()))
             .max(Feature::ProductPositions.version_if(self.position.is_some()))
             .max(Feature::Drafts.version_if(self.extension.is_draft))
+            .max(Feature::PurchaseFacts.version_if(!self.extension.former_names.is_empty()))
     }
 }
 

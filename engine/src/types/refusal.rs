@@ -236,6 +236,11 @@ pub enum ConflictingStatus {
     SimilarId,
     /// A product would become a draft while its sale's draw has undecided entries.
     DraftInDraw,
+    /// An edit would change the units or the destination for which the shop has set charges, and states no new ones.
+    ChargesOutdated,
+    /// An edit would add units at a price that is below the product's.
+    PriceRaised,
+    Exchange(super::exchange::ExchangeConflict),
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -341,4 +346,10 @@ pub enum InvalidField {
     DrawBeforeSale { sale_opens_at: UnixMillis, draw_closes_at: UnixMillis },
     /// A sale would close before its queue opens, or before its draw's entries close.
     SaleClosesFirst { sale_closes_at: UnixMillis, mode: AccessModeKind, list_time: UnixMillis },
+    /// An exchange names no line of an order with several, or a product that the order does not have.
+    ExchangedLine,
+    /// The new product of an exchange: another one of the same sale.
+    ExchangeProduct,
+    /// The units to exchange: at least 1, and at most those that are not refunded.
+    ExchangeQuantity { exchangeable: u32 },
 }

@@ -3,7 +3,8 @@
 use bincode::{Decode, Encode};
 
 use super::money::Currency;
-use super::stats::SalesStats;
+use super::sale::TaxCountry;
+use super::stats::{Revenue, SalesStats};
 use super::text::{ProductId, ProductName};
 use super::time::UnixMillis;
 
@@ -68,11 +69,52 @@ pub struct TaxTotal {
     pub refunded_amount: u64,
 }
 
+/// The orders that were taxed in one country at one rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct TaxRateTotal {
+    pub currency: Currency,
+    pub country: TaxCountry,
+    pub rate: u32,
+    /// What buyers paid, including the tax.
+    pub amount: u64,
+    pub refunded_amount: u64,
+    pub tax_amount: u64,
+    pub refunded_tax_amount: u64,
+}
+
+impl TaxRateTotal {
+    pub(crate) fn key(&self) -> (Currency, TaxCountry, u32) {
+        (self.currency, self.country, self.rate)
+    }
+
+    /// Combines each amount with that of `other`.
+    #[must_use]
+    pub fn combine(self, other: TaxRateTotal, op: fn(u64, u64) -> u64) -> TaxRateTotal {
+        TaxRateTotal {
+            amount: op(self.amount, other.amount),
+            refunded_amount: op(self.refunded_amount, other.refunded_amount),
+            tax_amount: op(self.tax_amount, other.tax_amount),
+            refunded_tax_amount: op(self.refunded_tax_amount, other.refunded_tax_amount),
+            ..self
+        }
+    }
+}
+
+crate::extension! {
+    pub struct ReportViewExtension {
+        /// It lacks the orders that record no country.
+        1 => pub tax_rates: Vec<TaxRateTotal>,
+        2 => pub is_sale_cancelled: bool,
+    }
+}
+
 /// One shard's part of a group's report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ReportView {
     /// The time of the first count.
     pub since: Option<UnixMillis>,
+    /// Reported from rules 8.
+    pub extension: ReportViewExtension,
     /// Oldest first.
     pub timeline: Vec<TimelinePoint>,
     pub taxes: Vec<TaxTotal>,
@@ -100,5 +142,8 @@ crate::extension! {
     pub struct ProductReportExtension {
         /// Reported from rules 6, because an older node could not decode it.
         1 => pub shortfall: u64,
+        /// The sold units that were refunded or exchanged, but not restocked. Reported from rules 8, like the next.
+        2 => pub given_up_units: u64,
+        3 => pub revenues: Vec<Revenue>,
     }
 }

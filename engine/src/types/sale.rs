@@ -99,8 +99,45 @@ pub struct Tax {
     /// 0 if the shop stated the tax.
     pub rate: u32,
     pub source: OmittedIfDefault<TaxSource>,
+    pub extension: TaxExtension,
     /// The tax within the prices of the units and of shipping. It adds nothing to the total.
     pub included_amount: u64,
+}
+
+// The country fits in the padding, so it costs a hold no memory.
+const _: () = assert!(size_of::<Option<Tax>>() == 16);
+
+crate::extension! {
+    #[derive(Copy)]
+    pub struct TaxExtension {
+        1 => pub country: TaxCountry,
+    }
+}
+
+/// The country whose rate applied. It is recorded from rules 8, unless the shop stated the tax.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct TaxCountry([u8; 2]);
+
+impl TaxCountry {
+    fn of(country: &Country) -> TaxCountry {
+        TaxCountry(country.as_bytes().try_into().unwrap_or(*b"**"))
+    }
+
+    pub(crate) fn is_recorded(self) -> bool {
+        self != TaxCountry::default()
+    }
+
+    /// Returns `None` also if one rate applied to every country, so that the buyer was not asked for theirs.
+    pub fn code(&self) -> Option<&str> {
+        str::from_utf8(&self.0).ok().filter(|_| self.0.iter().all(u8::is_ascii_uppercase))
+    }
+}
+
+/// Returns the tax within a total, whether it was added or included.
+pub(crate) fn whole_tax(charges: Option<&[ExtraChargeLine]>, tax: Option<Tax>) -> u64 {
+    let added = charges.into_iter().flatten().filter(|charge| charge.kind == ExtraChargeKind::Tax);
+    let included = tax.map_or(0, |tax| tax.included_amount);
+    added.fold(included, |sum, charge| sum.saturating_add(charge.amount.unsigned_abs()))
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -115,13 +152,19 @@ pub enum TaxSource {
 }
 
 impl Tax {
-    pub(crate) fn included_in(total: u64, rate: u32) -> Tax {
-        let included_amount = tax_share(total.into(), rate, TAX_RATE_MAX + rate, 1);
-        Tax { rate, source: OmittedIfDefault(TaxSource::ShopCharges), included_amount }
+    /// Returns the tax at the same rate within a total that has the shop's charges.
+    pub(crate) fn included_in(self, total: u64) -> Tax {
+        let included_amount = tax_share(total.into(), self.rate, TAX_RATE_MAX + self.rate, 1);
+        Tax { source: OmittedIfDefault(TaxSource::ShopCharges), included_amount, ..self }
     }
 
     pub(crate) fn stated(included_amount: u64) -> Tax {
-        Tax { rate: 0, source: OmittedIfDefault(TaxSource::Stated), included_amount }
+        Tax {
+            rate: 0,
+            source: OmittedIfDefault(TaxSource::Stated),
+            extension: TaxExtension::default(),
+            included_amount,
+        }
     }
 
     pub fn is_from_rates(&self) -> bool {
@@ -275,7 +318,12 @@ impl Rates {
         });
         Ok(Quote {
             charges: charges.collect(),
-            tax: Tax { rate, source: OmittedIfDefault(TaxSource::Rates), included_amount },
+            tax: Tax {
+                rate,
+                source: OmittedIfDefault(TaxSource::Rates),
+                extension: TaxExtension { country: TaxCountry::of(&country) },
+                included_amount,
+            },
         })
     }
 

@@ -48,7 +48,11 @@ impl SalesStats {
         for (count, other) in counts.zip(other_counts) {
             *count = count.saturating_add(*other);
         }
-        for &Revenue { currency, ordered_amount, refunded_amount } in &other.revenues {
+        self.add_revenues(&other.revenues);
+    }
+
+    pub fn add_revenues(&mut self, revenues: &[Revenue]) {
+        for &Revenue { currency, ordered_amount, refunded_amount } in revenues {
             let revenue = self.revenue_mut(currency);
             revenue.ordered_amount = revenue.ordered_amount.saturating_add(ordered_amount);
             revenue.refunded_amount = revenue.refunded_amount.saturating_add(refunded_amount);

@@ -122,6 +122,14 @@ pub struct ReservationView {
     pub payment: Option<Box<PaymentView>>,
 }
 
+impl ProductView {
+    /// Returns the name that a buyer saw at `time`.
+    pub fn name_at(&self, time: UnixMillis) -> &super::text::ProductName {
+        let former = self.details.extension.former_names.iter().find(|&&(until, _)| time <= until);
+        former.map_or(&self.terms.name, |(_, name)| name)
+    }
+}
+
 impl ReservationView {
     pub fn lines(&self) -> Vec<Line> {
         let product = self.product.clone();
@@ -272,6 +280,26 @@ impl OrderView {
 
     pub fn refunded_units_of(&self, line: usize) -> u32 {
         self.refunded_units.get(line).copied().unwrap_or(0)
+    }
+
+    /// Returns the product of the first line when the order was made.
+    pub fn original_product(&self) -> &ProductId {
+        let exchange = self.extension.exchanges.iter().find(|exchange| exchange.replaced_first_line);
+        exchange.map_or(&self.product, |exchange| &exchange.from)
+    }
+
+    /// Returns when `product` was bought, or received in an exchange.
+    pub fn bought_at(&self, product: &ProductId) -> UnixMillis {
+        let exchange = self.extension.exchanges.iter().rfind(|exchange| exchange.to == *product);
+        exchange.map_or(self.created_at, |exchange| exchange.created_at)
+    }
+
+    /// Returns the tax within a refund of `amount` that follows refunds of `earlier_amount`. It is a difference of two
+    /// sums, so that the refunds of an order add up to what its report has.
+    pub fn refunded_tax(&self, earlier_amount: u64, amount: u64) -> u64 {
+        let tax = super::sale::whole_tax(self.charges.as_deref(), *self.tax);
+        let tax_in = |part| share(tax, part, self.price.amount);
+        tax_in(earlier_amount.saturating_add(amount)) - tax_in(earlier_amount)
     }
 
     /// Returns what each line costs with its share of the discounts and of the added tax. The rest of the total is
@@ -471,6 +499,8 @@ crate::extension! {
         3 => pub is_refund_failed: bool,
         /// The default unless the order is free to ship now.
         4 => pub clearance: Clearance,
+        /// Oldest first.
+        5 => pub exchanges: Vec<super::exchange::Exchange>,
     }
 }
 

@@ -53,6 +53,7 @@ fn shard_with_orders() -> Shard {
     buy(&mut shard, 2, "hat", "email:ann@example.org", &[("first_name", "Ann"), ("last_name", "O’Lee")]);
     buy(&mut shard, 3, "hat", "b-3", &[("name", "Γιώργος Işık"), ("city", "Dresden")]);
     buy(&mut shard, 4, "hat", "joerg@example.org", &[("email", "joerg@example.org")]);
+    buy(&mut shard, 5, "hat", "b-6", &[("name", "Anna Maria Schmidt-Meyer")]);
     buy(&mut shard, 257, "hat", "b-5", &[]);
     shard
 }
@@ -77,7 +78,7 @@ fn find(lists: &ShardListIndex, filter: &ListFilter<OrderStatus>) -> Vec<u64> {
 #[test]
 fn orders_are_found_as_people_type_or_paste() {
     let lists = ShardListIndex::new(shard_with_orders().snapshot());
-    let cases: [(&str, &[u64]); 25] = [
+    let cases: [(&str, &[u64]); 29] = [
         ("JÖRG WEISS", &[1]),
         (" jo\u{308}rg\u{a0}weiß\n", &[1]),
         ("\u{202a}Jorg Weiss\u{202c}", &[1]),
@@ -97,6 +98,10 @@ fn orders_are_found_as_people_type_or_paste() {
         ("weiss", &[1]),
         ("O’Lee", &[2]),
         ("lee", &[2]),
+        ("Weiß, Jörg", &[1]),
+        ("anna schmidt", &[5]),
+        ("Meyer-Schmidt Maria", &[5]),
+        ("Anna Weiß", &[]),
         ("Wei", &[]),
         ("example.org", &[]),
         ("Dresden", &[]),

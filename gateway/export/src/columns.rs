@@ -21,7 +21,7 @@ const DEFAULT_COLUMNS: [&str; 2] = [
      reservation_id payment_id returned_quantity captured_amount shipping_amount tax_amount fee_amount \
      discount_amount dispute_status metadata",
     "tax_rate included_tax_amount withdrawal_requested_at lines unit_amount quantity_to_ship sale_cancelled \
-     do_not_ship",
+     do_not_ship tax_country exchanges",
 ];
 const PACKING_COLUMNS: [&str; 2] = [
     "id number product_name sku quantity_to_ship",
@@ -85,11 +85,11 @@ pub enum Cell {
     Time(Timestamp),
 }
 
-fn text(value: Option<impl ToString>) -> Cell {
+pub(crate) fn text(value: Option<impl ToString>) -> Cell {
     Cell::Text(value.map(|value| value.to_string()).unwrap_or_default())
 }
 
-fn number(value: Option<impl ToString>) -> Cell {
+pub(crate) fn number(value: Option<impl ToString>) -> Cell {
     value.map_or(Cell::Text(String::new()), |value| Cell::Number(value.to_string()))
 }
 
@@ -99,28 +99,21 @@ pub fn time(value: Option<&String>) -> Cell {
 
 struct Row<'a> {
     order: &'a OrderJson,
-    /// `None` if the server is too old to send lines.
-    line: Option<&'a OrderLineJson>,
+    line: &'a OrderLineJson,
     quantity_to_ship: u32,
+    possibly_shipped: bool,
     is_first: bool,
     products: &'a BTreeMap<String, ProductFacts>,
 }
 
 impl Row<'_> {
-    fn product_id(&self) -> &String {
-        self.line.map_or(&self.order.product_id, |line| &line.product_id)
-    }
-
     fn product(&self) -> Option<&ProductFacts> {
-        self.products.get(self.product_id())
+        self.products.get(&self.line.product_id)
     }
 
-    fn quantity(&self) -> u32 {
-        self.line.map_or(self.order.quantity, |line| line.quantity)
-    }
-
-    fn returned_quantity(&self) -> Option<u32> {
-        self.line.map(|line| line.returned_quantity).or(self.order.returned_quantity)
+    fn product_name(&self) -> &String {
+        let current = self.product().map(|product| &product.name);
+        self.line.name.as_ref().or(current).unwrap_or(&self.line.product_id)
     }
 
     fn amount(&self, amount: Option<u64>) -> Cell {
@@ -141,23 +134,26 @@ impl Row<'_> {
 
 type ReadCell = fn(&Row<'_>) -> Cell;
 
-const COLUMNS: [(&str, ReadCell); 38] = [
+const COLUMNS: [(&str, ReadCell); 40] = [
     ("id", |row| text(Some(&row.order.id))),
     ("number", |row| text(row.order.number.as_ref())),
     ("created_at", |row| time(Some(&row.order.created_at))),
     ("status", |row| text(Some(&row.order.status))),
-    ("product_id", |row| text(Some(row.product_id()))),
-    ("product_name", |row| text(Some(row.product().map_or(row.product_id(), |product| &product.name)))),
-    ("sku", |row| text(row.line.map_or(&row.order.sku, |line| &line.sku).as_ref())),
-    ("quantity", |row| number(Some(row.quantity()))),
-    ("returned_quantity", |row| number(row.returned_quantity())),
-    ("refunded_quantity", |row| number(row.line.map(|line| line.refunded_quantity))),
+    ("product_id", |row| text(Some(&row.line.product_id))),
+    ("product_name", |row| text(Some(row.product_name()))),
+    ("sku", |row| text(row.line.sku.as_ref())),
+    ("quantity", |row| number(Some(row.line.quantity))),
+    ("returned_quantity", |row| number(Some(row.line.returned_quantity))),
+    ("refunded_quantity", |row| number(Some(row.line.refunded_quantity))),
     ("quantity_to_ship", |row| number(Some(row.quantity_to_ship))),
     ("shortfall", |row| number(row.product().map(|product| product.shortfall).filter(|&units| units > 0))),
-    ("unit_amount", |row| row.amount(row.line.map(|line| line.unit_amount))),
+    ("unit_amount", |row| row.amount(Some(row.line.unit_amount))),
     ("lines", |row| {
         let lines = row.order.lines.iter().map(|line| format!("{} x {}", line.quantity, line.product_id));
         Cell::Text(Vec::from_iter(lines).join(", "))
+    }),
+    ("exchanges", |row| {
+        Cell::Text(Vec::from_iter(row.order.exchanges.iter().map(ToString::to_string)).join(", "))
     }),
     ("amount", |row| row.order_amount(row.order.amount)),
     ("refunded_amount", |row| row.order_amount(row.order.refunded_amount)),
@@ -167,6 +163,7 @@ const COLUMNS: [(&str, ReadCell); 38] = [
     ("fee_amount", |row| row.charge_total(ExtraChargeKind::Fee)),
     ("discount_amount", |row| row.charge_total(ExtraChargeKind::Discount)),
     ("tax_rate", |row| number(row.order.tax_rate)),
+    ("tax_country", |row| text(row.order.tax_country.as_ref())),
     ("included_tax_amount", |row| row.order_amount(row.order.included_tax_amount.unwrap_or(0))),
     ("currency", |row| Cell::Text(row.order.currency.to_ascii_uppercase())),
     ("capture", |row| text(Some(&row.order.capture))),
@@ -181,7 +178,7 @@ const COLUMNS: [(&str, ReadCell); 38] = [
     ("sale_cancelled", |row| text(Some(row.order.sale_cancelled))),
     ("do_not_ship", |row| Cell::Text(row.order.do_not_ship_text())),
     ("cleared_at", |row| time(row.order.cleared_at.as_ref())),
-    (POSSIBLY_SHIPPED, |row| text(row.order.possibly_shipped.then_some(true))),
+    (POSSIBLY_SHIPPED, |row| text(row.possibly_shipped.then_some(true))),
     ("metadata", |row| text(serde_json::to_string(&row.order.metadata).ok())),
 ];
 
@@ -194,17 +191,17 @@ impl ColumnOptions {
         self.preset == Some(Preset::PackingList)
     }
 
-    /// Returns the orders to export for a `since`. A packing list then repeats older orders, so it gets the column that
+    /// Returns the orders to export for a `period`. A packing list then repeats older orders, so it gets the column that
     /// marks them, whichever others were chosen.
-    pub fn period(&mut self, since: Option<Timestamp>) -> Period {
-        let has_cleared_orders = self.is_packing_list() && since.is_some();
-        if has_cleared_orders
+    pub fn period(&mut self, period: Period) -> Period {
+        let has_older_orders = self.is_packing_list() && period.since.is_some();
+        if has_older_orders
             && !self.columns.is_empty()
             && !self.columns.iter().any(|it| it == POSSIBLY_SHIPPED)
         {
             self.columns.push(POSSIBLY_SHIPPED.to_owned());
         }
-        Period { since: since.unwrap_or(Timestamp::MIN), has_cleared_orders }
+        Period { has_older_orders, ..period }
     }
 
     /// `frequent_keys` apply if the options name no keys.
@@ -227,6 +224,8 @@ impl ColumnOptions {
             per_line: self.per_line || is_packing_list,
             is_packing_list,
             products: BTreeMap::new(),
+            period: Period::default(),
+            product_id: None,
         }
     }
 }
@@ -243,6 +242,9 @@ pub struct Layout {
     pub headings: Vec<String>,
     /// By id. The caller fills it if [`Layout::needs_products`].
     pub products: BTreeMap<String, ProductFacts>,
+    /// A packing list has only the units of this period and product, so that two lists never ship one twice.
+    pub period: Period,
+    pub product_id: Option<String>,
     per_line: bool,
     is_packing_list: bool,
 }
@@ -257,14 +259,20 @@ impl Layout {
     }
 
     pub fn rows(&self, order: &OrderJson) -> Vec<Vec<Cell>> {
-        let line_count = if self.per_line { order.lines.len().max(1) } else { 1 };
+        let line_count = if self.per_line { order.lines.len() } else { 1 };
         let mut rows = Vec::new();
-        for index in 0..line_count {
-            let line = order.lines.get(index);
+        for (index, line) in order.lines.iter().enumerate().take(line_count) {
+            let quantity_to_ship = match &self.product_id {
+                _ if !self.is_packing_list => order.quantity_to_ship(index),
+                Some(id) if *id != line.product_id => 0,
+                _ => self.period.units_to_ship(order, index),
+            };
+            let may_repeat = self.is_packing_list && self.period.may_repeat(order, &line.product_id);
             let row = Row {
                 order,
                 line,
-                quantity_to_ship: order.quantity_to_ship(index),
+                quantity_to_ship,
+                possibly_shipped: order.possibly_shipped || may_repeat,
                 is_first: rows.is_empty(),
                 products: &self.products,
             };
@@ -356,7 +364,13 @@ mod tests {
         assert!(packing_list.holds_back(&order));
         assert!(!packing_list.holds_back(&marked("refunded")));
 
-        let ending = [number(Some(0)), text(Some(false)), text(Some("test_mode, from_a_newer_server"))];
+        let ending = [
+            number(Some(0)),
+            text(Some(false)),
+            text(Some("test_mode, from_a_newer_server")),
+            text(Some("")),
+            text(Some("")),
+        ];
         assert_eq!(full.rows(&order).iter().filter(|row| row.ends_with(&ending)).count(), 3);
         assert!(!full.holds_back(&order));
     }

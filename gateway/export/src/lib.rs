@@ -4,6 +4,7 @@
 mod columns;
 mod csv_writer;
 mod period;
+mod refunds;
 mod xlsx_writer;
 
 pub use catalog::time::{parse as parse_time, parse_zone};
@@ -13,6 +14,7 @@ pub use columns::{
 };
 pub use csv_writer::{CsvOptions, CsvWriter, parse_delimiter};
 pub use period::Period;
+pub use refunds::{REFUND_HEADINGS, refund_objects, refund_row};
 pub use xlsx_writer::XlsxWriter;
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]

@@ -8,9 +8,10 @@ use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use crate::{schemas, time_text};
 
-const ORDER_ACTIONS: [&str; 8] = [
+const ORDER_ACTIONS: [&str; 9] = [
     "abandon_refund",
     "clear_order",
+    "exchange_units",
     "put_order_note",
     "refund_order",
     "resend_confirmation",

@@ -1,8 +1,10 @@
 //! The JSON representations of orders and of their refunds, returns and disputes.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use engine::cart::Line;
+use engine::exchange::Exchange;
 use engine::marks::{Clearance, DoNotShipReason};
 use engine::sale::{Tax, percent};
 use engine::view::{CaptureStatus, Dispute, OrderStatus, OrderView, RefundStatus, RefundView, ReturnView};
@@ -92,6 +94,44 @@ pub struct OrderJson {
     /// Present with `cleared_at` if the order had been free to ship before, so it may have left already.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub possibly_shipped: bool,
+    /// The country whose rate applied when the order was made. A correction of the address does not change it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub tax_country: Option<String>,
+    /// Oldest first. `lines` has the result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exchanges: Vec<ExchangeJson>,
+}
+
+/// Units of an order that were replaced by those of another product.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Exchange)]
+pub struct ExchangeJson {
+    pub from_product_id: String,
+    pub to_product_id: String,
+    pub quantity: u32,
+    /// The old units that are back on sale. The others count as sold until a return names them.
+    pub returned_quantity: u32,
+    #[schema(schema_with = schemas::time)]
+    pub created_at: String,
+}
+
+impl From<&Exchange> for ExchangeJson {
+    fn from(exchange: &Exchange) -> ExchangeJson {
+        ExchangeJson {
+            from_product_id: exchange.from.to_string(),
+            to_product_id: exchange.to.to_string(),
+            quantity: exchange.quantity,
+            returned_quantity: exchange.returned_units,
+            created_at: time_text(exchange.created_at),
+        }
+    }
+}
+
+impl fmt::Display for ExchangeJson {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} x {} for {}", self.quantity, self.from_product_id, self.to_product_id)
+    }
 }
 
 fn do_not_ship_schema() -> Array {
@@ -117,14 +157,11 @@ impl OrderJson {
     }
 
     fn due_quantity(&self, index: usize) -> u32 {
-        let (quantity, removed) = match self.lines.get(index) {
-            Some(line) => (line.quantity, line.returned_quantity.max(line.refunded_quantity)),
-            // Older servers send no lines.
-            None => (self.quantity, self.returned_quantity.unwrap_or(0)),
-        };
+        let Some(line) = self.lines.get(index) else { return 0 };
+        let removed = line.returned_quantity.max(line.refunded_quantity);
         let is_void = self.sale_cancelled
             || matches!(self.status.known(), Some(OrderStatus::Refunded | OrderStatus::Cancelled));
-        if is_void { 0 } else { quantity.saturating_sub(removed) }
+        if is_void { 0 } else { line.quantity.saturating_sub(removed) }
     }
 
     fn with_quantities_to_ship(mut self) -> OrderJson {
@@ -150,6 +187,10 @@ impl OrderJson {
 #[schema(as = OrderLine)]
 pub struct OrderLineJson {
     pub product_id: String,
+    /// The product's name when it was bought. Events lack it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub name: Option<String>,
     #[schema(required)]
     pub sku: Option<String>,
     pub quantity: u32,
@@ -179,6 +220,7 @@ impl OrderLineJson {
             let Line { product, sku, quantity, unit_amount, returned_units } = line;
             OrderLineJson {
                 product_id: product.to_string(),
+                name: None,
                 sku: sku.map(|sku| sku.to_string()),
                 quantity,
                 unit_amount,
@@ -254,6 +296,8 @@ impl From<&OrderView> for OrderJson {
             do_not_ship: order.do_not_ship().into_iter().map(Word::from).collect(),
             cleared_at: order.extension.clearance.time().map(time_text),
             possibly_shipped: matches!(order.extension.clearance, Clearance::Repeated(_)),
+            tax_country: tax.and_then(|tax| tax.extension.country.code().map(String::from)),
+            exchanges: order.extension.exchanges.iter().map(ExchangeJson::from).collect(),
         }
         .with_quantities_to_ship()
     }
@@ -345,7 +389,7 @@ pub struct ReturnJson {
     #[serde(default)]
     #[schema(required)]
     pub already_restocked_quantity: u32,
-    /// The `returned_quantity` of the order's line after this return.
+    /// The order's units of the product that are back on sale after this return, including exchanged ones.
     pub returned_quantity: u32,
     #[schema(schema_with = schemas::time)]
     pub created_at: String,
@@ -353,14 +397,18 @@ pub struct ReturnJson {
 
 impl From<&ReturnView> for ReturnJson {
     fn from(unit_return: &ReturnView) -> ReturnJson {
-        let line = unit_return.order.lines().into_iter().find(|line| line.product == *unit_return.product());
+        let ReturnView { order, .. } = unit_return;
+        let line = order.lines().into_iter().find(|line| line.product == *unit_return.product());
+        let exchanges =
+            order.extension.exchanges.iter().filter(|exchange| exchange.from == *unit_return.product());
+        let exchanged_units: u32 = exchanges.map(|exchange| exchange.returned_units).sum();
         ReturnJson {
             id: unit_return.id.to_string(),
             order_id: unit_return.order.id.to_string(),
             product_id: unit_return.product().to_string(),
             quantity: unit_return.quantity,
             already_restocked_quantity: unit_return.extension.matched_units,
-            returned_quantity: line.map_or(0, |line| line.returned_units),
+            returned_quantity: line.map_or(0, |line| line.returned_units) + exchanged_units,
             created_at: time_text(unit_return.created_at),
         }
     }

@@ -163,7 +163,7 @@ impl ProductJson {
             has_waitlist,
             offer_duration,
             total_min: _,
-            extension,
+            ref extension,
         } = **details;
 
         ProductJson {

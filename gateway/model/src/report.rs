@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use engine::report::{Funnel, ProductReport, ReportView, TaxTotal};
+use engine::report::{Funnel, ProductReport, ProductReportExtension, ReportView, TaxRateTotal, TaxTotal};
+use engine::sale::percent;
 use engine::view::OrderStatus;
 use engine::{GroupId, SalesStats, UnixMillis};
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,37 @@ pub struct ReportJson {
     pub products: Vec<ProductReportJson>,
     /// Totals over time, oldest first and unevenly spaced.
     pub timeline: Vec<TimelinePointJson>,
+    /// `revenue` by the country and the rate of its tax.
+    #[serde(default)]
+    #[schema(required)]
+    pub taxes: Vec<TaxJson>,
+    #[serde(default)]
+    #[schema(required)]
+    pub sale_cancelled: bool,
+}
+
+/// The orders that were taxed in one country at one rate.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ReportTax)]
+pub struct TaxJson {
+    /// Null for orders without `tax_country`.
+    #[schema(required)]
+    pub country: Option<String>,
+    /// In percent. Null for the orders whose tax the group's rates did not determine, and for those of earlier releases.
+    #[schema(required)]
+    pub rate: Option<f64>,
+    #[serde(flatten)]
+    pub revenue: RevenueJson,
+}
+
+/// A product's share of the orders' totals in one currency, including shipping and tax.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ReportProductRevenue)]
+pub struct ProductRevenueJson {
+    #[schema(schema_with = schemas::currency)]
+    pub currency: String,
+    pub amount: u64,
+    pub refunded_amount: u64,
 }
 
 /// The attempts and reservations since the report's `since`.
@@ -54,7 +86,7 @@ pub struct FunnelJson {
 }
 
 /// A sale's money in one currency, in its smallest unit.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = ReportRevenue)]
 pub struct RevenueJson {
     #[schema(schema_with = schemas::currency)]
@@ -85,6 +117,13 @@ pub struct ProductReportJson {
     pub refused: u64,
     /// The buyers on the waitlist now.
     pub waitlisted: u64,
+    /// `units_sold` without the units that were refunded or exchanged, but not restocked.
+    #[serde(default)]
+    #[schema(required)]
+    pub units_kept: u64,
+    #[serde(default)]
+    #[schema(required)]
+    pub revenue: Vec<ProductRevenueJson>,
 }
 
 /// The funnel's totals at one time.
@@ -140,6 +179,7 @@ impl ReportJson {
                 refunded_tax_amount: sum(|tax| tax.refunded_amount),
             }
         });
+        let revenue = Vec::from_iter(revenue);
         let point = |(at, Funnel { refused, held, ordered, expired, cancelled, .. })| TimelinePointJson {
             at: time_text(at),
             refused,
@@ -169,15 +209,50 @@ impl ReportJson {
                 open,
             },
             units_sold: products.iter().map(|product| product.sold_units).sum(),
-            revenue: revenue.collect(),
+            taxes: split_by_tax_rate(&revenue, lanes),
+            sale_cancelled: lanes.iter().any(|lane| lane.extension.is_sale_cancelled),
+            revenue,
             products: products.into_iter().map(ProductReportJson::from).collect(),
             timeline: timeline.into_iter().map(point).collect(),
         }
     }
 }
 
+/// Returns rows that add up to `revenue`. The last of each currency has what the stored totals lack.
+fn split_by_tax_rate(revenue: &[RevenueJson], lanes: &[ReportView]) -> Vec<TaxJson> {
+    let mut rows = Vec::new();
+    for whole in revenue {
+        // A sale with rates has no lanes, so no country and rate occur twice.
+        let totals = lanes.iter().flat_map(|lane| &lane.extension.tax_rates);
+        let mut rest = whole.clone();
+        for total in totals.filter(|total| total.amount > 0 && total.currency.to_string() == whole.currency) {
+            let &TaxRateTotal { amount, refunded_amount, tax_amount, refunded_tax_amount, .. } = total;
+            rest.amount = rest.amount.saturating_sub(amount);
+            rest.refunded_amount = rest.refunded_amount.saturating_sub(refunded_amount);
+            rest.tax_amount = rest.tax_amount.saturating_sub(tax_amount);
+            rest.refunded_tax_amount = rest.refunded_tax_amount.saturating_sub(refunded_tax_amount);
+
+            let currency = whole.currency.clone();
+            rows.push(TaxJson {
+                country: total.country.code().map(String::from),
+                rate: Some(percent(total.rate)),
+                revenue: RevenueJson { currency, amount, refunded_amount, tax_amount, refunded_tax_amount },
+            });
+        }
+        if rest.amount > 0 {
+            rows.push(TaxJson { country: None, rate: None, revenue: rest });
+        }
+    }
+    rows
+}
+
 impl From<ProductReport> for ProductReportJson {
     fn from(product: ProductReport) -> ProductReportJson {
+        let revenues = product.extension.revenues.iter().map(|revenue| ProductRevenueJson {
+            currency: revenue.currency.to_string(),
+            amount: revenue.ordered_amount,
+            refunded_amount: revenue.refunded_amount,
+        });
         ProductReportJson {
             product_id: product.id.to_string(),
             name: product.name.to_string(),
@@ -187,6 +262,8 @@ impl From<ProductReport> for ProductReportJson {
             sold_out_at: product.sold_out_at.map(time_text),
             refused: product.refused,
             waitlisted: product.waitlisted,
+            units_kept: product.sold_units.saturating_sub(product.extension.given_up_units),
+            revenue: revenues.collect(),
         }
     }
 }
@@ -196,7 +273,16 @@ fn merge_product(lanes: &[ProductReport]) -> ProductReport {
     let unsold_units = sum(|lane| lane.unsold_units);
     // One lane can run out and be refilled, so its time proves nothing while the product has units.
     let is_conclusive = lanes.len() == 1 || unsold_units == 0;
+    let mut stats = SalesStats::default();
+    for lane in lanes {
+        stats.add_revenues(&lane.extension.revenues);
+    }
     ProductReport {
+        extension: ProductReportExtension {
+            shortfall: lanes[0].extension.shortfall,
+            given_up_units: sum(|lane| lane.extension.given_up_units),
+            revenues: stats.revenues().to_vec(),
+        },
         sold_units: sum(|lane| lane.sold_units),
         unsold_units,
         sold_out_at: lanes.iter().filter_map(|lane| lane.sold_out_at).max().filter(|_| is_conclusive),

@@ -100,7 +100,9 @@ pub(crate) fn router(
     orders::changes::declare_routes(&mut table);
     orders::notes::declare_routes(&mut table);
     orders::refund_preview::declare_routes(&mut table);
+    orders::exchanges::declare_routes(&mut table);
     orders::exports::declare_routes(&mut table);
+    orders::refund_exports::declare_routes(&mut table);
     orders::withdrawals::declare_routes(&mut table);
     orders::shop_ids::declare_routes(&mut table);
 

@@ -186,6 +186,7 @@ fn detail(command: &Command) -> Option<String> {
         Command::ClearOrder(_, reason) => reason.api_name().to_owned(),
         Command::Refund(refund) if refund.restock => "with restock".to_owned(),
         Command::ReturnUnits(units) => format!("quantity {}", units.quantity),
+        Command::ExchangeUnits(exchange) => format!("quantity {}, for {}", exchange.quantity, exchange.to),
         Command::AdjustStock(adjust) => format!("stock {:+}", adjust.delta),
         Command::CreateToken(token) => format!("role {}", token.role.api_name()),
         Command::ChangeGroup(change) if change.extension.draw.is_some() => "with its draw".to_owned(),

@@ -10,6 +10,7 @@ use engine::access::{AccessView, EntryView};
 use engine::view::{OrderView, ProductView, ReservationView};
 use serde::Serialize;
 
+use super::context::HandlerContext;
 use super::stream_ticket::StreamUrlSigner;
 use crate::http::identity::ResponseAudience;
 use crate::http::json::to_json_bytes;
@@ -120,9 +121,20 @@ pub(crate) fn expect_sale(response: ShardResponse) -> Result<engine::sale::SaleV
 }
 
 /// Returns an order without what only the shop may see, unless the shop asks.
-pub(crate) fn order_json(order: &OrderView, audience: ResponseAudience) -> OrderJson {
+pub(crate) fn order_json(
+    context: &HandlerContext,
+    order: &OrderView,
+    audience: ResponseAudience,
+) -> OrderJson {
+    let mut json = OrderJson::from(order);
+    let products = [&order.product].into_iter().chain(order.more_lines.iter().map(|line| &line.product));
+    for (line, id) in json.lines.iter_mut().zip(products) {
+        let product = context.backend.shard_client.cached_product(id);
+        line.name = product.map(|product| product.name_at(order.bought_at(id)).to_string());
+    }
+
     match audience {
-        ResponseAudience::Buyer => OrderJson::from(order).for_buyer(),
-        ResponseAudience::Observer => order.into(),
+        ResponseAudience::Buyer => json.for_buyer(),
+        ResponseAudience::Observer => json,
     }
 }

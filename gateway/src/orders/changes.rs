@@ -8,7 +8,7 @@ use api_model::request::{ClearanceBody, OrderPatch, Text};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::CancelFreeOrder;
-use engine::sale::{CONSENT_KEYS, COUNTRY_KEY};
+use engine::sale::{CONSENT_KEYS, COUNTRY_KEY, DELIVERY_KEY, PICKUP};
 use engine::view::OrderView;
 use engine::{Command, Country, EmailAddress, Metadata, MetadataPatch, OrderId, Query, ShardResponse};
 
@@ -92,6 +92,7 @@ async fn update_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> R
     let shard = context.check_shard_exists(id.shard())?;
     let patch = check_correction(&context, id, patch, request.deadline).await?;
     order_response(
+        &context,
         context.submit_for_order(shard, Command::EditOrder(id, patch), key, request.deadline).await?,
         ResponseAudience::Observer,
     )
@@ -115,7 +116,38 @@ async fn check_correction(
         let value = if is_changed { check_new_value(key, value, is_from_page)? } else { value.to_owned() };
         checked.insert(key.to_owned(), value);
     }
+    if context.check_group_has_page(order.product.group()).is_ok() {
+        check_address_stays_complete(&order.metadata, &checked)?;
+    }
     Metadata::new(checked).map(MetadataPatch::Merge).map_err(|_| Problem::internal())
+}
+
+/// Refuses `changes` that take from an address a part which the sale page's checkout requires.
+fn check_address_stays_complete(old: &Metadata, changes: &BTreeMap<String, String>) -> Result<(), Problem> {
+    let old_value = |key: &str| old.get(key).unwrap_or_default().trim();
+    let new_value = |key: &str| changes.get(key).map_or(old_value(key), |value| value.trim());
+    let [was_pickup, is_pickup] = [old_value(DELIVERY_KEY), new_value(DELIVERY_KEY)].map(|it| it == PICKUP);
+    if old_value("line1").is_empty() && !was_pickup {
+        return Ok(());
+    }
+
+    let is_missing = |&key: &&str| {
+        let is_required = match key {
+            "name" => !old_value(key).is_empty(),
+            _ if is_pickup => false,
+            // Not every country has postal codes.
+            "postal_code" => !old_value(key).is_empty() && new_value(COUNTRY_KEY) == old_value(COUNTRY_KEY),
+            _ => was_pickup || !old_value(key).is_empty(),
+        };
+        is_required && new_value(key).is_empty()
+    };
+    match ["name", "line1", "city", "postal_code", COUNTRY_KEY].into_iter().find(is_missing) {
+        Some(key) => Err(Problem::invalid_request(format!(
+            "the order could not be delivered without `metadata.{key}`; send a value for it, or erase the buyer to \
+             remove their address"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// An order does not store its origin, so this looks for the traces of the page. In any other order, the shop decides
@@ -191,7 +223,7 @@ async fn resend_confirmation(
             "an order has no confirmation while its capture is pending, or after it is refunded in full or it or its \
              sale is cancelled; check its status",
         )),
-        output => order_response(output?, ResponseAudience::Observer),
+        output => order_response(&context, output?, ResponseAudience::Observer),
     }
 }
 
@@ -206,7 +238,7 @@ async fn clear_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Re
     let shard = context.check_shard_exists(id.shard())?;
     let output =
         context.submit_for_order(shard, Command::ClearOrder(id, reason), key, request.deadline).await?;
-    order_response(output, ResponseAudience::Observer)
+    order_response(&context, output, ResponseAudience::Observer)
 }
 
 async fn cancel_order(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
@@ -218,13 +250,14 @@ async fn cancel_order(PathId(order): PathId<OrderId>, mut request: ApiRequest) -
     let cancel = CancelFreeOrder { order, buyer: requester.buyer.clone(), refund: ids::new_refund_id(shard) };
     let command = Command::CancelFreeOrder(Box::new(cancel));
     let output = context.submit_for_order(shard, command, None, request.deadline).await?;
-    order_response(output, requester.response_audience())
+    order_response(&context, output, requester.response_audience())
 }
 
 pub(super) fn order_response(
+    context: &HandlerContext,
     CommandOutput { response, replayed }: CommandOutput,
     audience: ResponseAudience,
 ) -> Result<Response, Problem> {
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
-    Ok(with_replayed_header(json_response(StatusCode::OK, &order_json(&order, audience)), replayed))
+    Ok(with_replayed_header(json_response(StatusCode::OK, &order_json(context, &order, audience)), replayed))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use api_model::{OrderJson, schemas};
+use api_model::schemas;
 use axum::http::{HeaderMap, HeaderName};
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView};
@@ -11,6 +11,7 @@ use engine::{OrderId, ProductFilter, ProductId, ShardId, UnixMillis};
 use export::{ColumnOptions, Format, Layout, MetadataKeyCounts, Period, ProductFacts};
 use jiff::Timestamp;
 use serde_json::json;
+use utoipa::openapi::path::Parameter;
 use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use crate::backend_api::ListFilter;
@@ -20,9 +21,10 @@ use crate::handler::context::HandlerContext;
 use crate::handler::download::{self, FileOptions, page_deadline, parse_with};
 use crate::handler::openapi::parameters::{self, optional_query_parameter};
 use crate::handler::openapi::{AuthRequirement, get};
+use crate::handler::responses::order_json;
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::handler::search;
-use crate::http::identity::Role;
+use crate::http::identity::{ResponseAudience, Role};
 use crate::http::list_query::QueryParams;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::products::reads::check_product_exists;
@@ -39,11 +41,6 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     let own_parameters = [
         ("product_id", schemas::product_id(), "Only export this product's orders."),
         ("buyer_id", schemas::buyer_id(), "Only export this buyer's orders."),
-        (
-            "since",
-            text("2030-11-27T10:00:00Z"),
-            "Only export orders created, or for a packing list also cleared, at or after this time.",
-        ),
         ("columns", text("id,metadata.city"), "The columns to write, separated by commas."),
         ("metadata_keys", text("name,city"), "The metadata keys that get a column, instead of `columns`."),
         ("preset", preset, "A ready-made choice of rows and columns."),
@@ -59,6 +56,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             parameters::product_group_filter(),
             skip_shards_parameter(),
         ])
+        .parameters(period_parameters("orders created, or for a packing list the units that became due,"))
         .parameters(own_parameters.map(|(name, schema, text)| optional_query_parameter(name, schema, text)))
         .error_codes(&[ErrorCode::NotFound]);
     download::describe(operation)
@@ -67,6 +65,19 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             "The number of orders that a packing list lacks for their `do_not_ship`.",
         )])
         .register(table, RouteCategory::Operator, export_orders);
+}
+
+pub(super) fn period_parameters(subject: &str) -> [Parameter; 2] {
+    [("since", "at or after"), ("before", "before")].map(|(name, relation)| {
+        let schema =
+            ObjectBuilder::new().schema_type(Type::String).examples(["2030-11-27T10:00:00Z"]).build();
+        optional_query_parameter(name, schema, &format!("Only export {subject} {relation} this time."))
+    })
+}
+
+pub(super) fn parse_period(query: &QueryParams<'_>, file: &FileOptions) -> Result<Period, Problem> {
+    let parse = |name| parse_with(query, name, |text| export::parse_time(text, file.time_zone.as_ref()));
+    Period::new(parse("since")?, parse("before")?).map_err(Problem::invalid_request)
 }
 
 async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
@@ -78,6 +89,7 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
         "product_id",
         "buyer_id",
         "since",
+        "before",
         "skip_shards",
         "format",
         "timezone",
@@ -90,8 +102,7 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
     ])?;
     let file_options = FileOptions::parse(&query)?;
     let mut columns = parse_columns(&query, file_options.format)?;
-    let since =
-        parse_with(&query, "since", |text| export::parse_time(text, file_options.time_zone.as_ref()))?;
+    let period = parse_period(&query, &file_options)?;
     let mut selection = Selection {
         filter: ListFilter {
             product: query.parse_param("product_id", ProductId::EXPECTED)?,
@@ -102,7 +113,7 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
             search: search::parse_order_search(&request, &query)?,
         },
         skipped_shards: lists::parse_skipped_shards(&query)?,
-        period: columns.period(since),
+        period: columns.period(period),
     };
     let context = request.authorize()?;
     // `Buyer-Id` narrows the list of orders, so ignoring it here would export too much.
@@ -122,6 +133,8 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
         }
     }
     let mut layout = columns.into_layout(key_counts.most_frequent_keys());
+    layout.period = selection.period;
+    layout.product_id = selection.filter.product.as_deref().map(String::from);
     let mut download = context.downloads.start(permit, file_options, layout.headings.clone()).await?;
     let mut held_back_count = 0;
     let mut next = Some(None);
@@ -129,7 +142,9 @@ async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
         let orders;
         (orders, next) = selection.read_page(&context, after).await?;
         layout.products = product_facts(&context, &layout, &orders);
-        let orders = Vec::from_iter(orders.iter().map(OrderJson::from));
+        let orders = Vec::from_iter(
+            orders.iter().map(|order| order_json(&context, order, ResponseAudience::Observer)),
+        );
         held_back_count += orders.iter().filter(|order| layout.holds_back(order)).count();
         let objects = orders.iter().map(|order| json!(order)).collect();
         let layout = layout.clone();
@@ -180,15 +195,15 @@ fn product_facts(
     facts.collect()
 }
 
-struct Selection {
-    filter: ListFilter<OrderStatus>,
-    skipped_shards: Vec<ShardId>,
-    period: Period,
+pub(super) struct Selection {
+    pub(super) filter: ListFilter<OrderStatus>,
+    pub(super) skipped_shards: Vec<ShardId>,
+    pub(super) period: Period,
 }
 
 impl Selection {
     /// Fails for an unknown product or group, so that a typing error does not give an empty file.
-    async fn catch_up_and_check(
+    pub(super) async fn catch_up_and_check(
         &self,
         context: &HandlerContext,
         headers: &HeaderMap,
@@ -212,7 +227,7 @@ impl Selection {
     }
 
     /// Returns a page, and the next page's `after` if there is one.
-    async fn read_page(
+    pub(super) async fn read_page(
         &self,
         context: &HandlerContext,
         after: Option<OrderId>,
@@ -225,12 +240,14 @@ impl Selection {
         let last = page.items.last().filter(|last| self.period.reaches_before(timestamp(last.created_at)));
         let next = last.filter(|_| page.has_more).map(|last| Some(last.id));
         page.items.retain(|order| {
-            self.period.contains(timestamp(order.created_at), order.extension.clearance.time().map(timestamp))
+            let exchanged_at = order.extension.exchanges.iter().map(|exchange| exchange.created_at);
+            let changed_at = exchanged_at.chain(order.extension.clearance.time());
+            self.period.has_order(timestamp(order.created_at), changed_at.map(timestamp))
         });
         Ok((page.items, next))
     }
 }
 
-fn timestamp(time: UnixMillis) -> Timestamp {
+pub(super) fn timestamp(time: UnixMillis) -> Timestamp {
     Timestamp::from_millisecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX)
 }

@@ -18,7 +18,7 @@ use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, get, paramet
 use crate::handler::responses::{self, json_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::idempotency::IdempotencyKey;
-use crate::http::identity::{ApiTokenCaller, ReadPermission, Role};
+use crate::http::identity::{ApiTokenCaller, ReadPermission, ResponseAudience, Role};
 use crate::http::path_id::{PathId, PathIds};
 use crate::http::problem::{ErrorCode, Problem};
 use crate::reservations::lists::{list_for_buyer, skip_shards_parameter};
@@ -105,7 +105,7 @@ async fn get_order(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<R
     let shard = context.check_shard_exists(id.shard())?;
     let response = context.query(shard, Query::Order(id, buyer), request.deadline).await?;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
-    Ok(json_response(StatusCode::OK, &responses::order_json(&order, audience)))
+    Ok(json_response(StatusCode::OK, &responses::order_json(&context, &order, audience)))
 }
 
 async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
@@ -242,5 +242,8 @@ async fn sync_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Res
     let response =
         context.submit_for_order(shard, Command::SyncOrder(id), None, request.deadline).await?.response;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
-    Ok(json_response(StatusCode::ACCEPTED, &OrderJson::from(&*order)))
+    Ok(json_response(
+        StatusCode::ACCEPTED,
+        &responses::order_json(&context, &order, ResponseAudience::Observer),
+    ))
 }

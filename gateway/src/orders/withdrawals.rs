@@ -9,9 +9,9 @@ use futures_util::future::try_join_all;
 use super::changes::order_response;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, get, post};
-use crate::handler::responses::json_response;
+use crate::handler::responses::{json_response, order_json};
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::identity::Role;
+use crate::http::identity::{ResponseAudience, Role};
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::reservations::requester::BuyerOrShop;
@@ -55,7 +55,7 @@ async fn request_withdrawal(
     )?;
     let command = Command::RequestWithdrawal(id, requester.buyer.clone());
     let output = context.submit_for_order(shard, command, None, request.deadline).await?;
-    order_response(output, requester.response_audience())
+    order_response(&context, output, requester.response_audience())
 }
 
 async fn list_withdrawals(request: ApiRequest) -> Result<Response, Problem> {
@@ -80,6 +80,11 @@ async fn list_withdrawals(request: ApiRequest) -> Result<Response, Problem> {
     orders.truncate(limit);
     Ok(json_response(
         StatusCode::OK,
-        &ListPageJson::new(&orders, has_more, |last| last.id.to_string(), OrderJson::from),
+        &ListPageJson::new(
+            &orders,
+            has_more,
+            |last| last.id.to_string(),
+            |order| order_json(context, order, ResponseAudience::Observer),
+        ),
     ))
 }

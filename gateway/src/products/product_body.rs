@@ -92,9 +92,10 @@ impl ValidatedProduct {
             buyer_can_edit: body.buyer_can_edit.unwrap_or(stored.buyer_can_edit),
             total_min: OmittedIfDefault(self.total_min.or(*stored.total_min)),
             require_charges: body.require_charges.unwrap_or(stored.require_charges),
-            extension: self
-                .is_draft
-                .map_or(stored.extension, |is_draft| ProductDetailsExtension { is_draft }),
+            extension: ProductDetailsExtension {
+                is_draft: self.is_draft.unwrap_or(stored.extension.is_draft),
+                former_names: Vec::new(),
+            },
             has_waitlist: body.waitlist.unwrap_or(stored.has_waitlist),
             offer_duration: body.offer_seconds.unwrap_or(stored.offer_duration),
             article: body.article.clone().map_or(stored.article, OmittedIfDefault),

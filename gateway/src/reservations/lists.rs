@@ -113,7 +113,12 @@ pub(crate) trait ListItem: Sized + Send + Sync + 'static {
 
     fn shard(&self) -> ShardId;
 
-    fn to_json(&self, audience: ResponseAudience, stream_url_signer: &StreamUrlSigner<'_>) -> Self::Json<'_>;
+    fn to_json(
+        &self,
+        context: &HandlerContext,
+        audience: ResponseAudience,
+        stream_url_signer: &StreamUrlSigner<'_>,
+    ) -> Self::Json<'_>;
 
     fn read_page(
         list_reader: &dyn ReservationAndOrderLister,
@@ -140,6 +145,7 @@ impl ListItem for ReservationView {
 
     fn to_json(
         &self,
+        _: &HandlerContext,
         audience: ResponseAudience,
         stream_url_signer: &StreamUrlSigner<'_>,
     ) -> ReservationJson<'_> {
@@ -171,8 +177,13 @@ impl ListItem for OrderView {
         self.id.shard()
     }
 
-    fn to_json(&self, audience: ResponseAudience, _: &StreamUrlSigner<'_>) -> OrderJson {
-        order_json(self, audience)
+    fn to_json(
+        &self,
+        context: &HandlerContext,
+        audience: ResponseAudience,
+        _: &StreamUrlSigner<'_>,
+    ) -> OrderJson {
+        order_json(context, self, audience)
     }
 
     fn read_page(
@@ -289,7 +300,7 @@ async fn page_response<T: ListItem>(
         context.load_stream_url_key(item.shard()).await;
     }
     let signer = context.stream_url_signer(credential);
-    let to_json = |item| T::to_json(item, audience, &signer);
+    let to_json = |item| T::to_json(item, context, audience, &signer);
     let list = ListPageJson::new(&page.items, page.has_more, |last| last.id().to_string(), to_json);
     Ok(json_response(StatusCode::OK, &list))
 }

@@ -57,7 +57,9 @@ async fn correction_merges_metadata_and_emits_only_an_opt_in_event() {
     assert_eq!(types, ["order", "order_correction", "order_correction"]);
     let corrections = events("&types=order_correction").await;
     assert_eq!(column(&corrections, "type"), ["order_correction"; 2]);
-    assert_eq!(corrections["data"][1]["data"], read(&fixture, &path).await);
+    let mut order = read(&fixture, &path).await;
+    order["lines"][0].as_object_mut().expect("a line").remove("name");
+    assert_eq!(corrections["data"][1]["data"], order);
 }
 
 #[tokio::test]

@@ -41,7 +41,7 @@ async fn checkout_then_confirm_creates_order() {
         "capture": "external", "refunded_amount": 0, "created_at": created_at, "sku": null, "metadata": {},
         "charges": null, "returned_quantity": 0,
         "lines": [{
-            "product_id": "phone", "sku": null, "quantity": 1, "unit_amount": 99_900, "returned_quantity": 0,
+            "product_id": "phone", "name": "Phone", "sku": null, "quantity": 1, "unit_amount": 99_900, "returned_quantity": 0,
             "refunded_quantity": 0, "quantity_to_ship": 1, "total_amount": 99_900,
         }],
         "captured_amount": null, "dispute": null,

@@ -43,6 +43,7 @@ mod layers;
 mod list_endpoints;
 mod openapi;
 mod operator_sessions;
+mod order_facts;
 mod order_returns;
 mod order_sync;
 mod overload;

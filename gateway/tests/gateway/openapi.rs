@@ -119,6 +119,7 @@ async fn request_examples_are_accepted() {
     fixture.create_product("phone", json!({})).await;
     fixture.create_product("boot", json!({"price": {"amount": 1999, "currency": "usd"}, "stock": 100})).await;
     fixture.create_product("sample", json!({"waitlist": true})).await;
+    fixture.create_product("phone.blue", json!({"stock": 0})).await;
     let order = fixture.buy("phone", "bob").await;
     for (route, operation) in operations(&document) {
         let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();

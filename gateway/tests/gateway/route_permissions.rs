@@ -176,6 +176,7 @@ async fn support_is_a_viewer_who_can_change_orders() {
         "PATCH /v1/orders/{id}",
         "POST /v1/orders/{id}/clear",
         "POST /v1/orders/{id}/confirmation",
+        "POST /v1/orders/{id}/exchanges",
         "POST /v1/orders/{id}/refunds",
         "POST /v1/orders/{id}/refunds/preview",
         "POST /v1/orders/{id}/refunds/{refund_id}/abandon",

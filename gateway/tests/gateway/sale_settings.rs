@@ -106,6 +106,8 @@ async fn order_keeps_the_breakdown_and_the_consent() {
     let added = contact(json!({ "country": "DE" })).await.assert_status(200);
     assert_eq!(json!([added["amount"], added["charges"][1]["amount"]]), json!([5_341, 853]));
     patch(&fixture, json!({ "tax_included": true })).await.assert_status(200);
+    assert_eq!(contact(json!({ "country": "DE" })).await.assert_status(200)["amount"], 5_341);
+    contact(json!({})).await.assert_status(200);
     contact(json!({ "country": "DE", "accept_terms": true })).await.assert_status(200);
     let order = fixture.confirm_payment(&hold, 4_488, "eur").await.string_field("order_id");
     let order = fixture.get_order(&order).await;

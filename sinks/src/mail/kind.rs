@@ -24,10 +24,11 @@ pub enum Kind {
     OrderCancellation,
     /// To the seller.
     WithdrawalNotice,
+    Exchange,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 13] = [
+    pub const ALL: [Kind; 14] = [
         Kind::SignIn,
         Kind::Confirmation,
         Kind::Expired,
@@ -41,6 +42,7 @@ impl Kind {
         Kind::WaitCancellation,
         Kind::OrderCancellation,
         Kind::WithdrawalNotice,
+        Kind::Exchange,
     ];
 
     pub fn name(self) -> &'static str {
@@ -58,6 +60,7 @@ impl Kind {
             Kind::WaitCancellation => "wait_cancellation",
             Kind::WithdrawalNotice => "withdrawal_notice",
             Kind::OrderCancellation => "order_cancellation",
+            Kind::Exchange => "exchange",
         }
     }
 
@@ -77,6 +80,7 @@ impl Kind {
             Kind::WaitCancellation => Some(Kind::SaleCancellation),
             Kind::OrderCancellation => Some(Kind::Refund),
             Kind::WithdrawalNotice => Some(Kind::Withdrawal),
+            Kind::Exchange => Some(Kind::Confirmation),
         }
     }
 

@@ -7,12 +7,13 @@
 use std::sync::LazyLock;
 
 /// A migration's version is its position in this list, starting at 1. Never change a released migration.
-pub(super) const MIGRATIONS: [&str; 5] = [
+pub(super) const MIGRATIONS: [&str; 6] = [
     include_str!("migrations/0001_tables.sql"),
     include_str!("migrations/0002_carts.sql"),
     include_str!("migrations/0003_packing_list.sql"),
     include_str!("migrations/0004_do_not_ship.sql"),
     include_str!("migrations/0005_hold_back.sql"),
+    include_str!("migrations/0006_exchanges.sql"),
 ];
 
 pub(super) static STEPS: LazyLock<Vec<Step>> = LazyLock::new(|| {

@@ -1,7 +1,7 @@
 //! Maps products, reservations, orders and refunds to PostgreSQL columns. Column names and status values
 //! match the HTTP API.
 
-use api_model::{ApiEnum, ChargeJson, OrderJson, RefundJson};
+use api_model::{ApiEnum, ChargeJson, ExchangeJson, OrderJson, RefundJson};
 use engine::cart::Line;
 use engine::sale::Tax;
 use engine::view::{CaptureStatus, OrderView, ProductView, RefundView, ReservationView};
@@ -74,7 +74,7 @@ const _: fn(&ProductDetails) = |view| {
         has_waitlist: _,
         offer_duration: _,
         total_min: _,
-        extension: engine::ProductDetailsExtension { is_draft: _ },
+        extension: engine::ProductDetailsExtension { is_draft: _, former_names: _ },
         position: _,
     } = view;
 };
@@ -189,6 +189,11 @@ impl TableRow for OrderView {
         Cast("lines", "jsonb", |order| Some(json!(OrderJson::from(order).lines).to_string())),
         Number("included_tax_amount", |order| order.tax.0?.included()),
         Cast("tax_rate", "numeric", |order| Some(order.tax.0?.percent()?.to_string())),
+        Text("tax_country", |order| order.tax.as_ref()?.extension.country.code()),
+        Cast("exchanges", "jsonb", |order| {
+            let exchanges = Vec::from_iter(order.extension.exchanges.iter().map(ExchangeJson::from));
+            (!exchanges.is_empty()).then(|| json!(exchanges).to_string())
+        }),
         Text("code_set", |order| order.code_set.as_deref()),
         Cast("sale_cancelled", "boolean", |order| Some(order.is_sale_cancelled.to_string())),
         Cast("do_not_ship", "text", |order| {

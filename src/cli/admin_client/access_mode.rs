@@ -14,6 +14,7 @@ use catalog::time::{parse_seconds, parse_zone};
 use clap::Subcommand;
 use engine::ProductStatus;
 use engine::access::AccessModeKind;
+pub(super) use entries::ExportArgs;
 use jiff::tz::TimeZone;
 
 use super::product::fields::{now, parse_time};

@@ -1,5 +1,6 @@
-//! `flashsale order`: lists, shows, exports, refunds and syncs orders, and records returns.
+//! `flashsale order`: lists, shows, exports, refunds and syncs orders, and records returns and exchanges.
 
+mod exchange;
 mod export;
 mod query;
 
@@ -7,7 +8,8 @@ use std::collections::BTreeMap;
 
 use api_model::request::{ClearanceBody, NoteBody, OrderPatch, RefundBody, RefundLineBody, ReturnBody};
 use api_model::{
-    ChargeJson, DisputeJson, ListPageJson, OrderJson, OrderLineJson, RefundJson, ReturnJson, Word,
+    ChargeJson, DisputeJson, ExchangeJson, ListPageJson, OrderJson, OrderLineJson, RefundJson, ReturnJson,
+    Word,
 };
 use catalog::money::format_with_currency;
 use clap::Subcommand;
@@ -54,6 +56,8 @@ pub enum Command {
         connection: ConnectionArgs,
     },
     Export(export::Args),
+    ExportRefunds(export::RefundArgs),
+    Exchange(exchange::Args),
     /// Corrects an order's metadata, such as its address. The buyer can read it. The amounts do not change.
     #[command(group(clap::ArgGroup::new("changes").required(true).multiple(true)))]
     Edit {
@@ -173,7 +177,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let render = |orders: ListPageJson<OrderJson>| {
                 if orders.data.is_empty() && filter.search.is_some() {
                     output::print_note(
-                        "no match; --search needs a whole email address, name, word of a name, payment id or order number",
+                        "no match; --search needs a whole email address, whole words of a name, a payment id or an order number",
                     );
                 }
                 format_list(orders)
@@ -187,6 +191,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Show { id, connection } => show(&resolve_number(id, &connection).await?, &connection).await,
         Command::Export(args) => export::run(args).await,
+        Command::ExportRefunds(args) => export::refunds(args).await,
+        Command::Exchange(args) => exchange::run(args).await,
         Command::Edit { id, set, unset, connection } => {
             let id = resolve_number(id, &connection).await?;
             let changes = set.into_iter().chain(unset.into_iter().map(|key| (key, String::new())));
@@ -283,7 +289,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let request = ApiRequest::post(order_path(&id, "/returns"), body);
             connection.call_and_print(request, format_return).await.map_err(|error| match error {
                 Error::Refused { detail, .. } if detail.starts_with("`product_id`") => Error::Usage(format!(
-                    "--product must name one of the lines that `flashsale order show {id}` lists"
+                    "--product must name one of the products that `flashsale order show {id}` lists"
                 )),
                 other => other,
             })
@@ -560,6 +566,8 @@ fn format_details(order: OrderJson) -> String {
         do_not_ship: _,
         cleared_at,
         possibly_shipped,
+        tax_country,
+        exchanges,
     } = order;
 
     let shows_lines = lines.len() > 1 || lines.iter().any(|line| line.refunded_quantity > 0);
@@ -575,6 +583,7 @@ fn format_details(order: OrderJson) -> String {
         ("created", Some(created_at)),
         ("withdrawal", withdrawal_requested_at.map(|time| format!("requested at {time}"))),
         ("product", Some(product_id)),
+        ("bought as", lines.first().and_then(|line| line.name.clone())),
         ("sku", sku),
         ("units", Some(quantity.to_string())),
         ("returned", returned_quantity.map(|units| units.to_string())),
@@ -582,6 +591,7 @@ fn format_details(order: OrderJson) -> String {
         ("charges", charges.map(|charges| format_charges(&charges, currency))),
         ("included tax", included_tax_amount.map(|amount| format_with_currency(amount, currency))),
         ("tax rate", tax_rate.map(|rate| format!("{rate}%"))),
+        ("taxed in", tax_country),
         ("captured", captured_amount.map(|amount| format_with_currency(amount, currency))),
         ("refunded", Some(format_with_currency(refunded_amount, currency))),
         ("capture", Some(capture.to_string())),
@@ -594,12 +604,17 @@ fn format_details(order: OrderJson) -> String {
         ("reservation", Some(reservation_id)),
     ];
 
-    let fields = fields
-        .into_iter()
-        .filter(|(name, _)| !shows_lines || !["product", "sku", "units", "returned"].contains(name));
+    let fields = fields.into_iter().filter(|(name, _)| {
+        !shows_lines || !["product", "bought as", "sku", "units", "returned"].contains(name)
+    });
     let lines =
         lines.into_iter().filter(|_| shows_lines).map(|line| ("line", Some(format_line(line, currency))));
-    let fields = fields.chain(lines).filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let exchanges = exchanges.iter().map(|exchange| {
+        let ExchangeJson { returned_quantity, created_at, .. } = exchange;
+        ("exchanged", Some(format!("{exchange} at {created_at}, {returned_quantity} returned")))
+    });
+    let fields =
+        fields.chain(lines).chain(exchanges).filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
 
     let mut table = Table::new(["order", &id]);
@@ -612,6 +627,7 @@ fn format_details(order: OrderJson) -> String {
 fn format_line(line: OrderLineJson, currency: &str) -> String {
     let OrderLineJson {
         product_id,
+        name,
         sku,
         quantity,
         unit_amount,
@@ -621,9 +637,10 @@ fn format_line(line: OrderLineJson, currency: &str) -> String {
         quantity_to_ship: _,
     } = line;
     let price = format_with_currency(unit_amount, currency);
+    let name = name.map(|name| format!(", bought as {name}")).unwrap_or_default();
     let sku = sku.map(|sku| format!(", SKU {sku}")).unwrap_or_default();
     format!(
-        "{quantity} × {product_id} at {price}{sku}, {returned_quantity} returned, {refunded_quantity} refunded"
+        "{quantity} × {product_id} at {price}{sku}, {returned_quantity} returned, {refunded_quantity} refunded{name}"
     )
 }
 

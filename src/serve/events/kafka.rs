@@ -101,7 +101,9 @@ impl KafkaDestination {
             .request_with_archive(shard, ShardOp::Query(Query::Order(order, None)), None, deadline)
             .await
         {
-            Ok(CommandResult::Done { response: ShardResponse::Order(order), .. }) => Ok(order.product),
+            Ok(CommandResult::Done { response: ShardResponse::Order(order), .. }) => {
+                Ok(order.original_product().clone())
+            }
             Ok(_) => Err(lookup_error("it was not found")),
             Err(error) => Err(lookup_error(&error.to_string())),
         }
@@ -148,13 +150,14 @@ impl KafkaDestination {
             EventPayload::Product(product) => &product.id,
             EventPayload::Adjustment(adjustment) => &adjustment.product,
             EventPayload::Reservation(reservation) => &reservation.product,
+            // An exchange must not move an order to another partition, where its events could pass each other.
             EventPayload::Order(order)
             | EventPayload::Withdrawal(order)
             | EventPayload::OrderCorrection(order)
-            | EventPayload::SaleCancellation(order) => &order.product,
+            | EventPayload::SaleCancellation(order) => order.original_product(),
             EventPayload::Refund(refund) => &product_by_order[&refund.order],
-            EventPayload::Dispute(dispute) => &dispute.order.product,
-            EventPayload::Return(returned) => &returned.order.product,
+            EventPayload::Dispute(dispute) => dispute.order.original_product(),
+            EventPayload::Return(returned) => returned.order.original_product(),
             EventPayload::Access(change) => match (&change.entry.product_and_quantity, &change.list) {
                 (Some((product, _)), _) | (None, AccessListName::Waitlist(product)) => product,
                 // An event without a product, such as a buyer's admission from a queue, applies to a whole

@@ -29,6 +29,9 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::Drafts => rules_8::drafts(case).await,
         Feature::PriceChanges => rules_8::price_changes(case).await,
         Feature::TrialCodes => rules_8::trial_codes(case).await,
+        Feature::ExactEdits => rules_8::exact_edits(case).await,
+        Feature::PurchaseFacts => rules_8::purchase_facts(case).await,
+        Feature::Exchanges => rules_8::exchanges(case).await,
         _ => panic!("{feature:?} needs a case"),
     }
 }

@@ -82,3 +82,23 @@ pub(super) async fn trial_codes(case: &Case<'_>) {
     let set = case.needs_upgrade("PUT groups/~/code-sets/staff", json!({"trial": true})).await;
     case.expect(&set["trial"], json!([null, true]));
 }
+
+pub(super) async fn exact_edits(case: &Case<'_>) {
+    let edit = format!("PATCH {}", case.hold("~", json!({})).await);
+    case.put_product("a", json!({"price": {"amount": 5000, "currency": "eur"}})).await;
+    case.expect(&json!(case.call(&edit, json!({"quantity": 2})).await.status), json!([200, 409]));
+}
+
+pub(super) async fn purchase_facts(case: &Case<'_>) {
+    let order = case.order(json!({})).await;
+    case.put_product("a", json!({"name": "Hat"})).await;
+    case.ok("GET products?group=~&consistent=true", EMPTY).await;
+    case.expect(&case.ok(&format!("GET {order}"), EMPTY).await["lines"][0]["name"], json!(["Hat", "Cap"]));
+}
+
+pub(super) async fn exchanges(case: &Case<'_>) {
+    let order = case.order(json!({})).await;
+    let body = json!({"quantity": 1, "to_product_id": "~.b"});
+    let exchanged = case.needs_upgrade(&format!("POST {order}/exchanges"), body).await;
+    case.expect(&exchanged["exchanges"][0]["quantity"], json!([null, 1]));
+}

@@ -344,6 +344,21 @@ async fn mail_names_what_was_refunded_or_cancelled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exchange_is_mailed_with_the_new_line() {
+    let shop = Shop::start().await;
+    let cli = async |args: &str| shop.cluster.run_cli(&[1], args).await;
+    cli("product put cap.xl --name Large --price 0 --currency usd --stock 9 --payment none")
+        .await
+        .assert_success();
+    let order = shop.order("pat@example.org").await;
+
+    let output = cli(&format!("order exchange {order} --to cap.xl")).await;
+    output.assert_last_stderr_line(0, &["order return", "--product cap --quantity 1"]);
+    shop.smtp.wait_for_mail("pat@", "Your exchange is confirmed").await;
+    shop.smtp.wait_for_mail("pat@", "Large").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn withdrawal_reaches_the_buyer_although_the_sellers_mail_is_refused() {
     let mut shop = Shop::start().await;
     shop.smtp.set_faults(&[("shop@", SUSPENDED)]);

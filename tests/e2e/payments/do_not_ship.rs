@@ -203,7 +203,7 @@ async fn wait_for_reasons(shop: &TestShop, order: &PaidOrder, reasons: &[&str]) 
 
 /// Returns the last cell of the order's row.
 async fn exported_reasons(shop: &TestShop, order: &PaidOrder) -> String {
-    let list = shop.cluster.run_cli(&NODE_IDS, "order export").await.stdout;
+    let list = shop.cluster.run_cli(&NODE_IDS, "order export --columns id,do_not_ship").await.stdout;
     let row = list.lines().find(|row| row.contains(&order.id)).unwrap_or_else(|| panic!("no row: {list}"));
     row.rsplit('"').nth(1).expect("a quoted cell").to_owned()
 }

@@ -42,7 +42,7 @@ fn charge_edit_body(kind: &str, amount: i64) -> Value {
 async fn total_is_charged_and_refunded(shop: &TestShop) {
     let hold = shop.create_product_and_hold("total", json!({}), 1).await;
     let expires_at = hold.read_as_buyer().await["expires_at"].take();
-    let new_price = json!({ "price": { "amount": 9_000, "currency": "usd" } });
+    let new_price = json!({ "price": { "amount": 900, "currency": "usd" } });
     assert_response(&shop.put_product("total", new_price).await, 200, json!({}));
     let charges = json!([
         { "type": "shipping", "amount": 495 }, { "type": "tax", "amount": 240 },

@@ -103,7 +103,7 @@ async fn sink_migrates_precreated_schema_once_and_refuses_unsupported_databases(
     try_join_all(shards.iter_mut().map(|shard| shard.resume_delivery(&sink)))
         .await
         .expect("all shards resume at once");
-    assert_eq!(query_as_text(&admin, "SELECT max(version) FROM flashsale.migrations").await, "5");
+    assert_eq!(query_as_text(&admin, "SELECT max(version) FROM flashsale.migrations").await, "6");
 
     query_as_text(&admin, "INSERT INTO flashsale.migrations VALUES (99)").await;
     shards[0].put_product("shoe");

@@ -147,6 +147,21 @@ async fn adding_do_not_ship_backfills_only_shards_that_can_have_a_reason() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn rollback_of_the_guide_leaves_a_schema_that_migrates_again() {
+    let guide = fs::read_to_string("docs/operate/upgrade.md").expect("a file");
+    let script = guide.split("```sql").nth(1).and_then(|rest| rest.split("```").next()).expect("a script");
+    let mut shop = Shop::start().await;
+    shop.reset_to(migrations().len()).await;
+    shop.sql(script).await;
+    assert_eq!(shop.sql(VERSION).await, "4");
+
+    shop.shard.resume_delivery(&shop.sink).await.expect("the sink migrates");
+    assert_eq!(shop.sink.check("reports").await, Ok(Vec::new()));
+    assert_eq!(shop.sql(VERSION).await, migrations().len().to_string());
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn other_obstacles_are_named_and_stop_no_order() {
     let mut shop = Shop::start().await;
     let own_stock = "CREATE OR REPLACE VIEW stock AS SELECT id AS product_id, revision AS total,

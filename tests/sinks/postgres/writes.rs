@@ -3,6 +3,7 @@
 use cluster::wait_until;
 use engine::access::{AccessCommand, AccessMode, JoinRequest, QueueSettings};
 use engine::command::{AdjustStock, Refund, RefundLines, ReturnUnits};
+use engine::exchange::ExchangeUnits;
 use engine::sale::{SaleSettings, SetSale};
 use engine::view::{Dispute, DisputeView};
 use engine::{
@@ -16,7 +17,7 @@ use super::test_shard::parse;
 use super::{WAIT_TIMEOUT, new_sink, start_shard_and_sink};
 
 const UNDO_MIGRATIONS_FROM_3: &str = "DELETE FROM flashsale.migrations WHERE version >= 3;
-    ALTER TABLE flashsale.orders DROP do_not_ship CASCADE;
+    ALTER TABLE flashsale.orders DROP do_not_ship CASCADE, DROP tax_country, DROP exchanges CASCADE;
     ALTER TABLE flashsale.orders DROP included_tax_amount, DROP tax_rate, DROP code_set, DROP sale_cancelled CASCADE;
     ALTER TABLE flashsale.refunds DROP lines";
 
@@ -214,6 +215,24 @@ async fn packing_list_omits_refunded_orders_and_cancelled_sales_also_in_rows_of_
     admin.batch_execute(UNDO_MIGRATIONS_FROM_3).await.expect("the schema is that of 0.3.0");
     shard.resume_delivery(&sink).await.expect("the sink migrates");
     assert_eq!(query_as_text(&admin, packing_sql).await, "shoe|2");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn exchange_changes_what_to_ship_and_leaves_the_old_unit_sold() {
+    let server = PostgresServer::start().await;
+    let (mut shard, sink) = start_shard_and_sink(&server).await;
+    let admin = server.connect_as_admin().await;
+    shard.put_product("shoe.big");
+    let order = shard.buy("shoe", "ann");
+    let exchange = ExchangeUnits { order, from: None, to: parse("shoe.big"), quantity: 2, restock: false };
+    shard.apply(Command::ExchangeUnits(Box::new(exchange)));
+    shard.deliver(&sink).await.expect("written");
+
+    let packing_sql = "SELECT product_id, quantity_to_ship FROM flashsale.packing_list";
+    assert_eq!(query_as_text(&admin, packing_sql).await, "shoe.big|2");
+    let stock_sql = "SELECT product_id, sold FROM flashsale.stock ORDER BY 1";
+    assert_eq!(query_as_text(&admin, stock_sql).await, "shoe|2\nshoe.big|2");
 }
 
 #[tokio::test]

@@ -481,6 +481,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/refunds/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["export_refunds"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/reservations": {
         parameters: {
             query?: never;
@@ -2106,6 +2122,7 @@ export interface components {
          *         "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *         "lines": [
          *           {
+         *             "name": "Sample",
          *             "product_id": "sample",
          *             "quantity": 1,
          *             "quantity_to_ship": 1,
@@ -2166,6 +2183,7 @@ export interface components {
          *             "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *             "lines": [
          *               {
+         *                 "name": "Sample",
          *                 "product_id": "sample",
          *                 "quantity": 1,
          *                 "quantity_to_ship": 1,
@@ -2201,6 +2219,46 @@ export interface components {
             has_more: boolean;
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
+        };
+        /** @description Units of an order that were replaced by those of another product. */
+        Exchange: {
+            /** Format: date-time */
+            created_at: string;
+            from_product_id: string;
+            /** Format: int64 */
+            quantity: number;
+            /**
+             * Format: int64
+             * @description The old units that are back on sale. The others count as sold until a return names them.
+             */
+            returned_quantity: number;
+            to_product_id: string;
+        };
+        /**
+         * @description Parameters for exchanging units of an order.
+         * @example {
+         *       "quantity": 1,
+         *       "to_product_id": "phone.blue"
+         *     }
+         */
+        ExchangeRequest: {
+            /**
+             * @description Must be the product of one of the order's `lines`, or null if it has only one.
+             * @example sample
+             */
+            from_product_id?: string | null;
+            /**
+             * Format: int32
+             * @description Must be an integer from 1 to 1000000.
+             */
+            quantity: number;
+            /** @description Otherwise, the old units count as sold until a return names them. */
+            restock?: boolean | null;
+            /**
+             * @description Must be another product of the order's sale.
+             * @example sample
+             */
+            to_product_id: string;
         };
         /**
          * @description The entrants to exclude from a draw.
@@ -2753,6 +2811,8 @@ export interface components {
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
+            /** @description Whether the sale starts paused. */
+            paused?: boolean;
             /** @description Must be a list of 1 to 500 products of the group, each with its `id`. */
             products: {
                 /** @description Must be 1 to 200 characters of text without control characters, or null. */
@@ -3381,6 +3441,7 @@ export interface components {
          *       "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *       "lines": [
          *         {
+         *           "name": "Sample",
          *           "product_id": "sample",
          *           "quantity": 1,
          *           "quantity_to_ship": 1,
@@ -3442,6 +3503,8 @@ export interface components {
                 | "in_review"
                 | "capture_pending"
             )[];
+            /** @description Oldest first. `lines` has the result. */
+            exchanges?: components["schemas"]["Exchange"][];
             /** Format: uuid */
             id: string;
             /**
@@ -3480,6 +3543,8 @@ export interface components {
             sku?: string | null;
             /** @enum {string} */
             status: "confirmed" | "partially_refunded" | "refunded" | "cancelled";
+            /** @description The country whose rate applied when the order was made. A correction of the address does not change it. */
+            tax_country?: string;
             /**
              * Format: double
              * @description The percentage from the group's `tax_rates`. Present if it was applied.
@@ -3531,6 +3596,8 @@ export interface components {
         };
         /** @description The units of one product in an order. */
         OrderLine: {
+            /** @description The product's name when it was bought. Events lack it. */
+            name?: string;
             product_id: string;
             /** Format: int64 */
             quantity: number;
@@ -3579,6 +3646,7 @@ export interface components {
          *           "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *           "lines": [
          *             {
+         *               "name": "Sample",
          *               "product_id": "sample",
          *               "quantity": 1,
          *               "quantity_to_ship": 1,
@@ -4914,12 +4982,15 @@ export interface components {
             opened_at: string | null;
             products: components["schemas"]["ReportProduct"][];
             revenue: components["schemas"]["ReportRevenue"][];
+            sale_cancelled: boolean;
             /** Format: double */
             seconds_to_sell_out: number | null;
             /** Format: date-time */
             since: string | null;
             /** Format: date-time */
             sold_out_at: string | null;
+            /** @description `revenue` by the country and the rate of its tax. */
+            taxes: components["schemas"]["ReportTax"][];
             /** @description Totals over time, oldest first and unevenly spaced. */
             timeline: components["schemas"]["ReportPoint"][];
             /** Format: int64 */
@@ -4977,6 +5048,7 @@ export interface components {
             product_id: string;
             /** Format: int64 */
             refused: number;
+            revenue: components["schemas"]["ReportProductRevenue"][];
             /**
              * Format: int64
              * @description The held and sold units that a count has not found.
@@ -4989,6 +5061,11 @@ export interface components {
              * @description The units that are not sold, including held ones.
              */
             units_available: number;
+            /**
+             * Format: int64
+             * @description `units_sold` without the units that were refunded or exchanged, but not restocked.
+             */
+            units_kept: number;
             /** Format: int64 */
             units_sold: number;
             /**
@@ -4996,6 +5073,15 @@ export interface components {
              * @description The buyers on the waitlist now.
              */
             waitlisted: number;
+        };
+        /** @description A product's share of the orders' totals in one currency, including shipping and tax. */
+        ReportProductRevenue: {
+            /** Format: int64 */
+            amount: number;
+            /** @example usd */
+            currency: string;
+            /** Format: int64 */
+            refunded_amount: number;
         };
         /** @description A sale's money in one currency, in its smallest unit. */
         ReportRevenue: {
@@ -5015,6 +5101,16 @@ export interface components {
             refunded_tax_amount: number;
             /** Format: int64 */
             tax_amount: number;
+        };
+        /** @description The orders that were taxed in one country at one rate. */
+        ReportTax: components["schemas"]["ReportRevenue"] & {
+            /** @description Null for orders without `tax_country`. */
+            country: string | null;
+            /**
+             * Format: double
+             * @description In percent. Null for the orders whose tax the group's rates did not determine, and for those of earlier releases.
+             */
+            rate: number | null;
         };
         /**
          * @description A temporary hold on units for one buyer.
@@ -5237,7 +5333,7 @@ export interface components {
             quantity: number;
             /**
              * Format: int64
-             * @description The `returned_quantity` of the order's line after this return.
+             * @description The order's units of the product that are back on sale after this return, including exchanged ones.
              */
             returned_quantity: number;
         };
@@ -6457,12 +6553,14 @@ export interface operations {
                 group?: string;
                 /** @description Leave out these shards, such as `0,2`, so that the list works while they have no quorum. */
                 skip_shards?: string;
+                /** @description Only export orders created, or for a packing list the units that became due, at or after this time. */
+                since?: string;
+                /** @description Only export orders created, or for a packing list the units that became due, before this time. */
+                before?: string;
                 /** @description Only export this product's orders. */
                 product_id?: string;
                 /** @description Only export this buyer's orders. */
                 buyer_id?: string;
-                /** @description Only export orders created, or for a packing list also cleared, at or after this time. */
-                since?: string;
                 /** @description The columns to write, separated by commas. */
                 columns?: string;
                 /** @description The metadata keys that get a column, instead of `columns`. */
@@ -6653,6 +6751,31 @@ export interface operations {
     export_waitlist_entries: {
         parameters: {
             query?: {
+                /** @description The file format. The default is `csv`. */
+                format?: "csv" | "xlsx" | "jsonl";
+                /** @description The time zone of the file's times. The default is UTC. */
+                timezone?: string;
+                /** @description The field separator. Only for `csv`. */
+                delimiter?: "," | ";" | "|" | "tab";
+                /** @description Start with a byte order mark, for Excel. Only for `csv`. */
+                bom?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    export_refunds: {
+        parameters: {
+            query?: {
+                /** @description Only return results for products in this group. */
+                group?: string;
+                /** @description Only export refunds created at or after this time. */
+                since?: string;
+                /** @description Only export refunds created before this time. */
+                before?: string;
                 /** @description The file format. The default is `csv`. */
                 format?: "csv" | "xlsx" | "jsonl";
                 /** @description The time zone of the file's times. The default is UTC. */

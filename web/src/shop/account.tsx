@@ -84,7 +84,7 @@ export function History({ buyer, shownId }: { buyer: Buyer; shownId?: string }):
                 {buyer.orders.map((order) => (
                     <li key={order.id}>
                         {order.lines
-                            .map((line) => `${count(line.quantity)} × ${name(line.product_id)}`)
+                            .map((line) => `${count(line.quantity)} × ${line.name ?? name(line.product_id)}`)
                             .join(", ")}
                         <span class="muted">
                             {statusName(order)} ·{" "}

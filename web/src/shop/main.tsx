@@ -160,7 +160,7 @@ function App(): JSX.Element {
                     )}
                     {reservation ? (
                         <Order
-                            purchase={reservation}
+                            purchase={buyer?.order?.exchanges ? buyer.order : reservation}
                             order={buyer?.order}
                             isPaid={
                                 reservation.status === "paid" &&

@@ -222,7 +222,11 @@ export function Order({ purchase, order, isPaid }: PurchaseProps): JSX.Element {
                     <div class="line" key={product_id}>
                         <Thumbnail url={sale.photos(item)[0]} />
                         <p>
-                            <b>{item?.name ?? product_id}</b>
+                            <b>
+                                {order?.lines.find((line) => line.product_id === product_id)?.name ??
+                                    item?.name ??
+                                    product_id}
+                            </b>
                             <span class="muted">
                                 {t("order.quantity", { count: count(quantity) })}
                                 {quantity > 1 &&

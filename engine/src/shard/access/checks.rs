@@ -49,6 +49,10 @@ impl Shard {
             .map_or(Ok(()), |phase| Err(conflict_refusal(AccessConflict::DrawPhase(phase))))
     }
 
+    pub(in crate::shard) fn has_undecided_draw(&self, product: StorageSlot) -> bool {
+        self.draw_of(product).is_some_and(|(_, draw)| draw.progress.phase < DrawPhase::Done)
+    }
+
     /// Refuses to make a product a draft while buyers wait for a draw. They may have entered for it, and the proof
     /// names no draft.
     pub(in crate::shard) fn check_may_become_draft(&self, product: StorageSlot) -> Result<(), Refusal> {

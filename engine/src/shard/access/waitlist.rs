@@ -15,10 +15,12 @@ use crate::shard::shared::reserve::reserve_on_behalf;
 use crate::state::access::access_list::{AccessList, PriorityTier};
 use crate::state::access::access_store::ListSchedule;
 use crate::state::access::waiting_buyers::Waiter;
+use crate::types::ProductStatus;
 use crate::types::access::{
     AccessConflict, AccessListId, AccessModeKind, DrawPhase, EntryStatus, QueueState,
 };
 use crate::types::limits::{ACCESS_RETENTION, DRAW_OFFER_DURATION, QUANTITY_MAX};
+use crate::types::quota::QuotaRoom;
 use crate::types::view::ReservationStatus;
 use crate::types::{
     BuyerId, ConflictingStatus, DurationMillis, Feature, InvalidField, ProductId, Refusal, UnixMillis,
@@ -40,6 +42,31 @@ impl Shard {
             available = available.min(quotas.available.saturating_sub(self.quota_units_owed(product)));
         }
         available.saturating_sub(self.units_owed(product))
+    }
+
+    /// Returns the room for the new units of an exchange, which frees units of another product in the same step.
+    pub(in crate::shard) fn room_for_exchange(
+        &self,
+        product: StorageSlot,
+        (other, freed_units): (StorageSlot, u32),
+    ) -> QuotaRoom {
+        let record = self.products.at(product);
+        let room_in = |(quota, room): (StorageSlot, QuotaRoom)| {
+            let is_shared = self.quotas.of_product(other).any(|(slot, _)| slot == quota);
+            room.available + if is_shared { freed_units.into() } else { 0 }
+        };
+        let in_quotas = self.quotas.of_product(product).map(room_in).min();
+        let in_quotas =
+            in_quotas.map_or(u64::MAX, |units| units.saturating_sub(self.quota_units_owed(product)));
+
+        // A waitlist gets no offers before the opening or during a pause, but is served first afterwards.
+        let will_be_served =
+            matches!(record.status(self.now), ProductStatus::Paused | ProductStatus::Scheduled);
+        let waitlist = self.waitlist_of(product).filter(|_| will_be_served || self.has_overdue_holds());
+        let owed = waitlist
+            .map_or_else(|| self.units_owed(product), |id| self.access.index(id).waiting.total_units());
+        let available = record.stock.available.min(in_quotas).saturating_sub(owed);
+        QuotaRoom { available, unsold: available.max(record.room().unsold) }
     }
 
     /// Returns the units that the waitlists of the other products in the product's quotas are about to be offered.

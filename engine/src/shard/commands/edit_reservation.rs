@@ -1,5 +1,6 @@
 //! Changes the quantity, lines, metadata, deadline or charges of a hold. The unit prices stay, and a refused edit
-//! leaves the hold as it was. Unless the shop has set charges, each edit applies the group's rates again.
+//! leaves the hold as it was. Unless the shop has set charges, a change of the units or of their destination applies
+//! the group's rates again.
 
 use super::cart_edit;
 use crate::codec::OmittedIfDefault;
@@ -14,11 +15,11 @@ use crate::state::products::stock::StockCounter;
 use crate::state::reservation::Reservation;
 use crate::types::cart::Line;
 use crate::types::limits::{BUYER_EDITS_MAX, CART_LINES_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
-use crate::types::sale::{AddressProblem, Quote, Tax, TaxSource};
+use crate::types::sale::{AddressProblem, COUNTRY_KEY, DELIVERY_KEY, Quote, Tax, TaxSource};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    ConflictingStatus, EditReservation, ExtraChargeKind, ExtraChargeLine, Feature, InvalidField, PaymentMode,
-    Refusal, UnixMillis,
+    ConflictingStatus, EditReservation, ExtraChargeKind, ExtraChargeLine, Feature, InvalidField, Metadata,
+    PaymentMode, Refusal, UnixMillis,
 };
 
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
@@ -57,6 +58,9 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservatio
     }
 
     let edited = build_edited_hold(ctx.shard, hold, command)?;
+    if ctx.shard.has(Feature::ExactEdits) {
+        check_amounts_still_apply(ctx.shard, hold, command, &edited)?;
+    }
     if command.quantity > Some(hold.quantity) {
         ctx.shard.check_may_add_units(product, ctx.shard.buyers.id(buyer), hold.optional.sale().code)?;
         reservation_checks::check_can_take_units(
@@ -114,24 +118,21 @@ pub(super) fn build_edited_hold(
     let old_metadata = hold.optional.metadata();
     let metadata =
         command.metadata.as_ref().map_or(Ok(old_metadata.clone()), |patch| patch.apply(&old_metadata));
-    let quote = match shard.quote(hold.product_slot, subtotal, metadata.as_ref().unwrap_or(&old_metadata)) {
-        Some(Err(AddressProblem::Missing)) => None,
-        // The buyer has paid by now, so a change of the countries served must not lose the order.
-        Some(Err(_)) if hold.status != ReservationStatus::Held => None,
-        quote => quote.transpose()?,
-    };
-
-    let rate = quote.as_ref().map_or(0, |quote| quote.tax.rate);
-    let (charges, tax) = match (command.charges.as_ref().map_or(shop_charges(hold), Option::as_deref), quote)
-    {
-        (None, Some(Quote { charges, tax })) => (Some(charges), Some(tax)),
-        (charges, _) => (charges.map(<[_]>::to_vec), None),
-    };
-
-    let amount = total_amount(shard, hold, command, subtotal, charges.as_deref())?;
-    let tax = match (tax, &charges) {
-        (None, Some(charges)) => included_tax(shard, hold, command, charges, Tax::included_in(amount, rate)),
-        _ => tax,
+    let new_metadata = metadata.as_ref().unwrap_or(&old_metadata);
+    let keeps_charges = shard.has(Feature::ExactEdits)
+        && command.charges.is_none()
+        && hold.optional.charges().is_some()
+        && (product_slot, quantity, &*more_lines)
+            == (hold.product_slot, hold.quantity, hold.optional.more_lines())
+        && destination(&old_metadata) == destination(new_metadata);
+    let Total { amount, charges, tax } = if keeps_charges {
+        Total {
+            amount: hold.amount,
+            charges: hold.optional.charges().map(<[_]>::to_vec),
+            tax: hold.optional.sale().tax,
+        }
+    } else {
+        compute_total(shard, hold, command, subtotal, new_metadata)?
     };
     if tax.is_some_and(|tax| tax.included_amount > amount) {
         return Err(Refusal::Invalid(InvalidField::IncludedTax { total: amount }));
@@ -152,6 +153,75 @@ pub(super) fn build_edited_hold(
     };
     let optional = OptionalFields::new(hold.optional.reference().cloned(), metadata, details);
     Ok(Reservation { product_slot, quantity, amount, hold_ms, optional, ..*hold })
+}
+
+struct Total {
+    amount: u64,
+    charges: Option<Vec<ExtraChargeLine>>,
+    tax: Option<Tax>,
+}
+
+fn compute_total(
+    shard: &Shard,
+    hold: &Reservation,
+    command: &EditReservation,
+    subtotal: u64,
+    metadata: &Metadata,
+) -> Result<Total, Refusal> {
+    let quote = match shard.quote(hold.product_slot, subtotal, metadata) {
+        Some(Err(AddressProblem::Missing)) => None,
+        // The buyer has paid by now, so a change of the countries served must not lose the order.
+        Some(Err(_)) if hold.status != ReservationStatus::Held => None,
+        quote => quote.transpose()?,
+    };
+
+    let quoted_tax = quote.as_ref().map(|quote| quote.tax);
+    let (charges, tax) = match (command.charges.as_ref().map_or(shop_charges(hold), Option::as_deref), quote)
+    {
+        (None, Some(Quote { charges, tax })) => (Some(charges), Some(tax)),
+        (charges, _) => (charges.map(<[_]>::to_vec), None),
+    };
+
+    let amount = total_amount(shard, hold, command, subtotal, charges.as_deref())?;
+    let tax = match (tax, &charges) {
+        (None, Some(charges)) => {
+            included_tax(shard, hold, command, charges, quoted_tax.map(|tax| tax.included_in(amount)))
+        }
+        _ => tax,
+    };
+    Ok(Total { amount, charges, tax })
+}
+
+/// Returns the values that select the rates.
+fn destination(metadata: &Metadata) -> [String; 2] {
+    [COUNTRY_KEY, DELIVERY_KEY].map(|key| metadata.get(key).unwrap_or_default().trim().to_ascii_lowercase())
+}
+
+/// Refuses an edit that would keep an amount which was meant for other units, another place or another time.
+fn check_amounts_still_apply(
+    shard: &Shard,
+    hold: &Reservation,
+    command: &EditReservation,
+    edited: &Reservation,
+) -> Result<(), Refusal> {
+    let has_shop_amounts = shop_charges(hold).is_some_and(|charges| !charges.is_empty())
+        || hold.optional.sale().tax.is_some_and(|tax| *tax.source == TaxSource::Stated);
+    // A shop may send the address after the charges that it has computed for it.
+    let [old, new] = [hold, edited].map(|it| destination(&it.optional.metadata()));
+    let is_redirected = old != new && old.iter().any(|value| !value.is_empty());
+    let has_other_units = shard.held_lines(hold) != shard.held_lines(edited);
+    if has_shop_amounts && command.charges.is_none() && (has_other_units || is_redirected) {
+        return Err(Refusal::Conflict(ConflictingStatus::ChargesOutdated));
+    }
+
+    let price = shard.products.at(hold.product_slot).terms.price;
+    let has_risen = || {
+        price.currency != hold.currency || price.amount > cart_edit::priced_lines(shard, hold)[0].unit_amount
+    };
+    if command.quantity > Some(hold.quantity) && has_risen() {
+        return Err(Refusal::Conflict(ConflictingStatus::PriceRaised));
+    }
+    Ok(())
 }
 
 /// What a hold has after an edit, apart from its charges, metadata and deadline.
@@ -213,7 +283,7 @@ fn included_tax(
     hold: &Reservation,
     command: &EditReservation,
     charges: &[ExtraChargeLine],
-    at_rate: Tax,
+    at_rate: Option<Tax>,
 ) -> Option<Tax> {
     let stated = match command.charges {
         Some(_) => command.included_tax.map(Tax::stated),
@@ -221,10 +291,9 @@ fn included_tax(
     };
     let rates = shard.rates_of(hold.product_slot);
     let applies = shard.has(Feature::IncludedTax)
-        && at_rate.rate > 0
         && rates.is_some_and(|rates| rates.is_tax_included)
         && charges.iter().all(|charge| charge.kind != ExtraChargeKind::Tax);
-    stated.or(applies.then_some(at_rate))
+    stated.or(at_rate.filter(|tax| applies && tax.rate > 0))
 }
 
 /// Returns the hold's charges, unless the group's rates determined them.

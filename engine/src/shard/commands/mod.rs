@@ -18,6 +18,7 @@ pub(super) mod edit_order;
 pub(super) mod edit_reservation;
 pub(super) mod erase_buyer;
 pub(super) mod event_consumers;
+pub(super) mod exchange_units;
 pub(super) mod init_shard;
 pub(super) mod lane_transfer;
 pub(super) mod pay;

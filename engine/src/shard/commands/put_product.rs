@@ -118,7 +118,8 @@ pub(super) fn add(
     new: ProductEdit,
 ) -> StorageSlot {
     let now = ctx.now();
-    let ProductEdit { terms, own_terms, details, paused } = new;
+    let ProductEdit { terms, own_terms, mut details, paused } = new;
+    details.extension.former_names.clear();
     let lane_count = terms.lane_count;
     let product = Product { own_terms, paused, ..Product::new(id.clone(), terms, now).with_details(details) };
     let slot = ctx.shard.products.add(hash_key, product, &mut ctx.shard.sales);
@@ -155,6 +156,7 @@ fn update(
         details: options.details.unwrap_or(&product.details).clone(),
         paused: options.paused.unwrap_or(product.paused),
     };
+    keep_names(ctx.shard, product, &mut edit);
     let group = GroupId::new(command.product.group()).ok();
     let schedule = match ctx.shard.has(Feature::SaleSchedules) {
         true => Some(resolve_update(ctx.shard, slot, group.as_ref(), &mut edit, options)?),
@@ -187,6 +189,16 @@ fn update(
         ctx.shard.move_queue_with(slot, old_opening);
     }
     product_result(ctx, slot, false)
+}
+
+/// An order finds the name that was bought by its time, so that no hold or order has to store one.
+fn keep_names(shard: &Shard, old: &Product, edit: &mut ProductEdit) {
+    edit.details.extension.former_names.clone_from(&old.details.extension.former_names);
+    let has_opened = old.terms.opens_at <= shard.now && !old.details.extension.is_draft;
+    let may_have_orders = has_opened || old.stock.sold > 0 || old.lane.is_some();
+    if shard.has(Feature::PurchaseFacts) && edit.terms.name != old.terms.name && may_have_orders {
+        edit.details.extension.add_former_name(old.terms.name.clone(), shard.now);
+    }
 }
 
 /// Derives the terms of a changed product, and returns its sale's schedule. A sale with one product is that product,

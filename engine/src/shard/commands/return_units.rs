@@ -2,7 +2,7 @@
 //! Does not refund any money.
 
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::shard::shared::returns::return_line;
+use crate::shard::shared::returns::{awaited_units, return_units};
 use crate::types::command::ReturnUnits;
 use crate::types::view::CaptureStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, InvalidField, Refusal};
@@ -13,12 +13,19 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -
     let order = ctx.shard.orders.at(order_slot);
 
     let lines = ctx.shard.sold_lines(order);
-    let index = match &*command.product {
-        Some(id) => lines.iter().position(|&(slot, _)| ctx.shard.products.at(slot).id == *id),
-        None => (lines.len() == 1).then_some(0),
+    let product = match &*command.product {
+        Some(id) => ctx.shard.products.slot_of(id),
+        None => (lines.len() == 1 && order.awaited_units().next().is_none()).then_some(order.product),
     };
-    let index = index.ok_or(Refusal::Invalid(InvalidField::ReturnLine))?;
-    let (product, returnable) = lines[index];
+    let product = product.ok_or(Refusal::Invalid(InvalidField::ReturnLine))?;
+    let index = lines.iter().position(|&(slot, _)| slot == product);
+    let awaited_units = awaited_units(ctx.shard, order, product);
+    if index.is_none()
+        && !order.optional.exchanges().iter().any(|it| it.from == ctx.shard.products.at(product).id)
+    {
+        return Err(Refusal::Invalid(InvalidField::ReturnLine));
+    }
+    let returnable = awaited_units + index.map_or(0, |index| lines[index].1);
     if !(1..=returnable).contains(&command.quantity) {
         return Err(Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
     }
@@ -31,5 +38,5 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -
         return Err(Refusal::Conflict(ConflictingStatus::CapturePending(order.status)));
     }
 
-    Ok((CommandSuccess::Returned(return_line(ctx, order_slot, index, command)?), IdempotencyTarget::Admin))
+    Ok((CommandSuccess::Returned(return_units(ctx, order_slot, product, command)?), IdempotencyTarget::Admin))
 }

@@ -17,6 +17,9 @@ pub(in crate::shard) fn activate(shard: &mut Shard, version: u16) {
     if activates(Feature::SaleSchedules) {
         sale_terms::migrate(shard);
     }
+    if activates(Feature::PurchaseFacts) {
+        shard.count_earlier_refunds();
+    }
     if activates(Feature::GateTurns) {
         // A visitor whom only the stock kept waiting can be admitted now.
         shard.reschedule_all_access_lists();

@@ -113,6 +113,9 @@ impl StateSnapshot {
             for line in order.more_lines() {
                 add_units(audits, indexes.get(&*line.product), 0, line.sold_units().into());
             }
+            for (product, units) in order.awaited_units() {
+                add_units(audits, indexes.get(&**product), 0, units.into());
+            }
         }
     }
 }

@@ -228,7 +228,7 @@ impl ArchivedOrder {
     }
 
     pub(crate) fn line_totals(&self) -> Vec<(ProductId, LineTotals)> {
-        if self.details.more_lines.is_empty() {
+        if self.details.more_lines.is_empty() && self.details.history.is_none() {
             return Vec::new();
         }
         self.to_order(NO_SLOT, NO_SLOT).line_totals().collect()

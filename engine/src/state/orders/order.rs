@@ -11,11 +11,12 @@ use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::cart::{self, Line, LineTotals};
 use crate::types::marks::{Clearance, OrderMarks, PaymentMarks, reasons_not_to_ship};
 use crate::types::money::share;
-use crate::types::report::TaxTotal;
+use crate::types::report::{TaxRateTotal, TaxTotal};
+use crate::types::sale::whole_tax;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView, OrderViewExtension};
 use crate::types::{
-    AccountName, BuyerId, Currency, ExtraChargeKind, Feature, IntentId, Money, OrderId, PaymentReference,
-    ProductId, ReservationId, Sku, UnixMillis,
+    AccountName, BuyerId, Currency, Feature, IntentId, Money, OrderId, PaymentReference, ProductId,
+    ReservationId, Sku, UnixMillis,
 };
 
 /// An order's payment through the payment provider.
@@ -109,9 +110,20 @@ impl Order {
         })
     }
 
-    /// Iterates over the part that each line after the first has in the order. The first has the rest.
+    /// Iterates over the exchanged units that have not come back. They count as sold, but not against the buyer's limits.
+    pub(crate) fn awaited_units(&self) -> impl Iterator<Item = (&ProductId, u32)> {
+        let units =
+            self.optional.exchanges().iter().map(|exchange| (&exchange.from, exchange.awaited_units()));
+        units.filter(|&(_, units)| units > 0)
+    }
+
+    /// Iterates over the parts that the awaited units and each line after the first have in the order. The first line has
+    /// the rest.
     pub(crate) fn line_totals(&self) -> impl Iterator<Item = (ProductId, LineTotals)> {
-        (1..).zip(self.more_lines()).map(|(index, line)| {
+        let awaited = self.awaited_units().map(|(product, units)| {
+            (product.clone(), LineTotals { sold_units: units.into(), ..LineTotals::default() })
+        });
+        let lines = (1..).zip(self.more_lines()).map(|(index, line)| {
             let subtotal = cart::subtotal(self.amount, self.optional.charges());
             let part = if self.status == OrderStatus::Cancelled { 0 } else { line.amount() };
             let ordered_amount = share(self.paid_amount(), part, subtotal);
@@ -124,7 +136,8 @@ impl Order {
                 + share(self.refunded_amount - for_units, part - own, subtotal.saturating_sub(all));
             let sold_units = line.sold_units().into();
             (line.product, LineTotals { sold_units, ordered_amount, refunded_amount })
-        })
+        });
+        lines.chain(awaited)
     }
 
     /// Returns the price of each line's refunded units, unless all money is refunded.
@@ -160,10 +173,7 @@ impl Order {
 
     /// Returns the tax within the total, and the part of it that refunds have returned.
     pub(crate) fn tax_total(&self) -> TaxTotal {
-        let charges = self.optional.charges().unwrap_or_default();
-        let added = charges.iter().filter(|charge| charge.kind == ExtraChargeKind::Tax);
-        let included = self.optional.sale().tax.map_or(0, |tax| tax.included_amount);
-        let tax = added.fold(included, |sum, charge| sum.saturating_add(charge.amount.unsigned_abs()));
+        let tax = whole_tax(self.optional.charges(), self.optional.sale().tax);
         let tax_in = |part: u64| match self.status {
             _ if tax == 0 => 0,
             OrderStatus::Cancelled => 0,
@@ -174,6 +184,23 @@ impl Order {
             amount: tax_in(self.paid_amount()),
             refunded_amount: tax_in(self.refunded_amount),
         }
+    }
+
+    /// Returns the order's part in the totals of its country and rate, if it records them.
+    pub(crate) fn tax_rate_total(&self) -> Option<TaxRateTotal> {
+        let tax = self.optional.sale().tax.filter(|tax| tax.extension.country.is_recorded())?;
+        let TaxTotal { currency, amount: tax_amount, refunded_amount: refunded_tax_amount } =
+            self.tax_total();
+        let if_collected = |amount| if self.status == OrderStatus::Cancelled { 0 } else { amount };
+        Some(TaxRateTotal {
+            currency,
+            country: tax.extension.country,
+            rate: tax.rate,
+            amount: if_collected(self.paid_amount()),
+            refunded_amount: if_collected(self.refunded_amount),
+            tax_amount,
+            refunded_tax_amount,
+        })
     }
 
     pub(crate) fn has_sold_units(&self) -> bool {
@@ -387,6 +414,7 @@ impl Order {
                 marks: self.marks(state_machine_version),
                 is_refund_failed: self.is_refund_failed(),
                 clearance: self.clearance(),
+                exchanges: optional.exchanges().to_vec(),
             },
             price: self.price(),
             metadata: OmittedIfDefault(optional.metadata()),

@@ -124,9 +124,13 @@ impl Orders {
         self.disputed_count -= u64::from(order.has_open_dispute());
         self.sale_index.remove(order);
         let had_provider_payment = order.provider_payment.is_some();
-        let old_buyer = order.buyer;
+        let Order { buyer: old_buyer, product: old_product, .. } = *order;
         change(order);
-        let new_buyer = order.buyer;
+        let Order { buyer: new_buyer, product: new_product, .. } = *order;
+        if new_product != old_product {
+            self.uncount(old_product);
+            *self.counts_by_product.entry(new_product).or_default() += 1;
+        }
         if new_buyer != old_buyer {
             self.change_buyer_list(old_buyer, slot, SlotLists::remove);
             self.change_buyer_list(new_buyer, slot, SlotLists::push);
@@ -178,10 +182,14 @@ impl Orders {
                 .remove(hashing::hash_random_bits(order.reservation.random_bits()), slot);
         }
         self.change_buyer_list(order.buyer, slot, SlotLists::remove);
-        if let Some(count) = self.counts_by_product.remove(&order.product).filter(|&count| count > 1) {
-            self.counts_by_product.insert(order.product, count - 1);
-        }
+        self.uncount(order.product);
         Some(order)
+    }
+
+    fn uncount(&mut self, product: StorageSlot) {
+        if let Some(count) = self.counts_by_product.remove(&product).filter(|&count| count > 1) {
+            self.counts_by_product.insert(product, count - 1);
+        }
     }
 
     /// Iterates over a buyer's orders. The iteration order can differ between replicas.

@@ -249,7 +249,8 @@ impl Product {
         let mixer = archived_at.map_or(mixer, |time| mixer.mix_u64(time.0));
         let mixer = if extension.shortfall > 0 { mixer.mix_encoded(&extension) } else { mixer };
         let mixer = if own_terms == OwnTerms::default() { mixer } else { mixer.mix_encoded(&own_terms) };
-        let Demand { refused, sold_out } = demand;
+        let Demand { refused, extension, sold_out } = demand;
+        let mixer = if extension.given_up_units > 0 { mixer.mix_encoded(&extension) } else { mixer };
         let mixer = if refused > 0 { mixer.mix_u64(refused) } else { mixer };
         let mixer = sold_out.map_or(mixer, |(time, sold)| mixer.mix_u64(time.0).mix_u64(sold));
         lane.as_ref().map_or(mixer, |lane| lane.mix_into(mixer)).finish()

@@ -11,16 +11,32 @@ use super::product::{Product, Products};
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
-use crate::types::limits::TIMELINE_POINTS_MAX;
-use crate::types::report::{Funnel, TaxTotal, TimelinePoint};
+use crate::types::limits::{REPORT_TAX_RATES_MAX, TIMELINE_POINTS_MAX};
+use crate::types::report::{Funnel, TaxRateTotal, TaxTotal, TimelinePoint};
 use crate::types::{ProductId, UnixMillis};
 
 /// What a product adds to its group's report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Demand {
     pub(crate) refused: u64,
+    pub(crate) extension: DemandExtension,
     /// When an order took the last unit, and how many were sold then.
     pub(crate) sold_out: Option<(UnixMillis, u64)>,
+}
+
+crate::extension! {
+    #[derive(Copy)]
+    pub(crate) struct DemandExtension {
+        /// The sold units that were refunded or exchanged, but not restocked.
+        1 => pub(crate) given_up_units: u64,
+    }
+}
+
+crate::extension! {
+    pub(crate) struct ReportExtension {
+        /// Sorted by their keys.
+        1 => pub(crate) tax_rates: Vec<TaxRateTotal>,
+    }
 }
 
 #[derive(Clone, Encode, Decode)]
@@ -28,6 +44,7 @@ pub(crate) struct Report {
     /// Any product of the group. A group's name can be empty, so it is not a `GroupId`.
     pub(crate) product: ProductId,
     pub(crate) since: UnixMillis,
+    pub(crate) extension: ReportExtension,
     /// At most one point per second, oldest first.
     pub(crate) timeline: Vec<TimelinePoint>,
     /// By currency.
@@ -35,7 +52,27 @@ pub(crate) struct Report {
 }
 
 impl Report {
+    fn new(product: ProductId, since: UnixMillis) -> Report {
+        Report {
+            product,
+            since,
+            extension: ReportExtension::default(),
+            timeline: Vec::new(),
+            taxes: Vec::new(),
+        }
+    }
+
     pub(crate) fn digest(&self) -> u64 {
+        let rates = self.extension.tax_rates.iter().map(|total| self.digest_of_rate(total));
+        rates.fold(self.timeline_digest(), u64::wrapping_add)
+    }
+
+    /// Each rate counts by itself, so that an order's cost does not grow with their number.
+    fn digest_of_rate(&self, total: &TaxRateTotal) -> u64 {
+        DigestMixer::new(DigestKind::Report).mix_encoded(&(&self.product, total)).finish()
+    }
+
+    fn timeline_digest(&self) -> u64 {
         let history = self.timeline.split_last().map_or(&[][..], |(_, history)| history);
         let mixer = DigestMixer::new(DigestKind::Report).mix_encoded(&(&self.product, self.since, history));
         mixer.finish().wrapping_add(self.tail_digest())
@@ -61,7 +98,7 @@ impl Report {
         let last = self.timeline.last().copied();
         let totals = last.map_or(added, |last| last.totals.combine(added, u64::saturating_add));
         let is_same_second = last.is_some_and(|last| last.at.0 / 1_000 == now.0 / 1_000);
-        let digest = if is_same_second { Report::tail_digest } else { Report::digest };
+        let digest = if is_same_second { Report::tail_digest } else { Report::timeline_digest };
         let old_digest = digest(self);
         self.timeline.pop_if(|_| is_same_second);
         self.timeline.push(TimelinePoint { at: now, totals });
@@ -153,6 +190,33 @@ impl Reports {
         state_hash.replace(old_digest, report.tail_digest());
     }
 
+    /// Replaces an order's part `old` in the totals of its country and rate with `new`.
+    pub(crate) fn replace_tax_rate_total(
+        &mut self,
+        product: &Product,
+        (old, new): (Option<TaxRateTotal>, TaxRateTotal),
+        now: UnixMillis,
+        state_hash: &mut DigestSum,
+    ) {
+        let report = self.report_mut(product, now, state_hash);
+        let totals = &mut report.extension.tax_rates;
+        match totals.binary_search_by_key(&new.key(), TaxRateTotal::key) {
+            Ok(index) => {
+                let before = totals[index];
+                let added = before.combine(new, u64::saturating_add);
+                let after = old.map_or(added, |old| added.combine(old, u64::saturating_sub));
+                totals[index] = after;
+                state_hash.replace(report.digest_of_rate(&before), report.digest_of_rate(&after));
+            }
+            Err(index) if totals.len() < REPORT_TAX_RATES_MAX => {
+                totals.insert(index, new);
+                state_hash.add(report.digest_of_rate(&new));
+            }
+            // The order stays in the sale's totals, like one that records no country.
+            Err(_) => {}
+        }
+    }
+
     /// Adds a report, and returns whether its group already had one.
     pub(crate) fn add(&mut self, report: Report, state_hash: &mut DigestSum) -> bool {
         state_hash.add(report.digest());
@@ -167,9 +231,7 @@ impl Reports {
     fn report_mut(&mut self, product: &Product, now: UnixMillis, state_hash: &mut DigestSum) -> &mut Report {
         let group = product.id.group();
         let slot = self.by_group.get(group).copied().unwrap_or_else(|| {
-            let report =
-                Report { product: product.id.clone(), since: now, timeline: Vec::new(), taxes: Vec::new() };
-            self.add(report, state_hash);
+            self.add(Report::new(product.id.clone(), now), state_hash);
             self.by_group[group]
         });
         Arc::make_mut(self.records.at_mut(slot))
@@ -183,7 +245,7 @@ mod tests {
     #[test]
     fn timeline_is_bounded_and_keeps_a_rush_through_months_of_single_orders() {
         let product = "gig".parse().expect("valid id");
-        let mut report = Report { product, since: UnixMillis(0), timeline: Vec::new(), taxes: Vec::new() };
+        let mut report = Report::new(product, UnixMillis(0));
         let mut state_hash = DigestSum::default();
         state_hash.add(report.digest());
         for tenth in 0..600 {

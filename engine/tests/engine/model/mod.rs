@@ -36,6 +36,7 @@ mod clearances;
 mod compare;
 mod coverage;
 mod draw_entrants;
+mod exchanges;
 mod fixtures;
 mod gate_crowd;
 mod gates;

@@ -117,7 +117,10 @@ fn to_command(subject: &mut Subject, step: &Step) -> Option<Command> {
             };
             let details = ProductDetails {
                 requires_code: OmittedIfDefault(fields.is_hidden),
-                extension: ProductDetailsExtension { is_draft: fields.is_draft && has_rules_8 },
+                extension: ProductDetailsExtension {
+                    is_draft: fields.is_draft && has_rules_8,
+                    ..Default::default()
+                },
                 ..ProductDetails::default()
             };
             let inherited = InheritedTerms {

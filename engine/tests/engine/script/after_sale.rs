@@ -3,6 +3,7 @@
 
 use engine::cancellation::CancellationView;
 use engine::command::CancelFreeOrder;
+use engine::exchange::ExchangeUnits;
 use engine::marks::ClearableReason;
 use engine::operator::{Activity, ActivityQuery, Revocation};
 use engine::report::{Funnel, ProductReport, ReportView};
@@ -20,6 +21,20 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Com
         "force-erase" => Command::ForceEraseBuyer(words.parse("a buyer")),
         "correct" => {
             Command::EditOrder(words.parse_order_id(), MetadataPatch::Merge(parse::parse_metadata(words)))
+        }
+        "exchange" => {
+            let order = words.parse_order_id();
+            let to = words.parse("a product");
+            let mut command = ExchangeUnits { order, from: None, to, quantity: 1, restock: false };
+            while let Some(word) = words.next_word() {
+                match word {
+                    "from" => command.from = Some(words.parse("a product")),
+                    "quantity" => command.quantity = words.parse("a number"),
+                    "restock" => command.restock = true,
+                    _ => words.parse_option(word),
+                }
+            }
+            Command::ExchangeUnits(Box::new(command))
         }
         "resend" => Command::ResendConfirmation(words.parse_order_id()),
         "clear-warning" => Command::ClearOrder(words.parse_order_id(), ClearableReason::FraudWarning),
@@ -141,12 +156,26 @@ pub(crate) fn format_report(report: &ReportView) -> Vec<String> {
         let ProductReport { id, sold_units, unsold_units, refused, waitlisted, .. } = product;
         format!("{id}: {sold_units} sold, {unsold_units} unsold, {refused} refused, {waitlisted} waitlisted")
             + &format_optional(", sold out at ", product.sold_out_at.map(clock::format_time))
+            + &format_optional(
+                ", given up: ",
+                Some(product.extension.given_up_units).filter(|&units| units > 0),
+            )
+    });
+    let tax_rates = report.extension.tax_rates.iter().map(|total| {
+        let amounts = [total.amount, total.tax_amount, total.refunded_amount, total.refunded_tax_amount];
+        let [amount, tax, refunded, refunded_tax] = amounts.map(format_amount);
+        let country = total.country.code().unwrap_or("*");
+        format!(
+            "{country} at {}: {amount} with {tax} tax, {refunded} with {refunded_tax} refunded",
+            total.rate
+        )
     });
     [since]
         .into_iter()
         .chain(points)
         .chain(format_sales_stats(&report.stats))
         .chain(taxes)
+        .chain(tax_rates)
         .chain(products)
         .collect()
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::{Debug, Display};
 
+use engine::exchange::Exchange;
 use engine::lane::{LaneTransfer, LaneTransferState, LaneView};
 use engine::marks::Clearance;
 use engine::saga::{IntentOptions, PaymentTask, PaymentTaskStep};
@@ -364,6 +365,9 @@ pub(crate) fn format_order(view: &OrderView) -> String {
     if *view.returned_units > 0 {
         text.push_str(&format!(", {} returned", *view.returned_units));
     }
+    for Exchange { from, to, quantity, returned_units, .. } in &view.extension.exchanges {
+        text.push_str(&format!(", exchanged {quantity} x {from} for {to} ({returned_units} returned)"));
+    }
     text += &format_optional(", ", view.dispute.as_deref().map(format_dispute));
     text +=
         &format_optional(", withdrawal requested at ", view.withdrawal_requested_at.map(clock::format_time));
@@ -535,6 +539,10 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
             format!("conflict, address limit until {}", clock::format_time(*until))
         }
         ConflictingStatus::SignIn(conflict) => format!("conflict, {}", variant_to_words(conflict)),
+        ConflictingStatus::Exchange(conflict) => format!("conflict, {}", variant_to_words(conflict)),
+        ConflictingStatus::ChargesOutdated | ConflictingStatus::PriceRaised => {
+            format!("conflict, {}", variant_to_words(conflict_state))
+        }
         ConflictingStatus::RefundFailureUnconfirmed => "conflict, a failed refund is unconfirmed".to_owned(),
         ConflictingStatus::RefundOutcomeKnown(status) => {
             format!("conflict, the outcome is not unknown, it is {}", variant_to_words(status))
@@ -577,6 +585,9 @@ fn format_invalid_field(field: &InvalidField) -> String {
         InvalidField::KeptLine { index, held } => format!("the kept line at {index}, with {held} held"),
         InvalidField::UnknownCode(index) => format!("the code at {index}"),
         InvalidField::Access(field) => variant_to_words(field),
+        InvalidField::ExchangeQuantity { exchangeable } => {
+            format!("the buyer has {exchangeable} to exchange")
+        }
         InvalidField::ReturnQuantity { returnable } => format!("the buyer has {returnable} to return"),
         InvalidField::RestockQuantity { index, restockable } => {
             format!("line {index} has {restockable} to restock")

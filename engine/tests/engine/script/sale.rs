@@ -167,6 +167,7 @@ fn format_rates(rates: &Rates) -> String {
 pub(crate) fn format_tax(tax: Tax) -> String {
     let included = Some(tax.included_amount).filter(|&amount| amount > 0).map(format_amount);
     format!("taxed at {}%{}", percent(tax.rate), format_optional(", which is ", included))
+        + &format_optional(" in ", tax.extension.country.code())
 }
 
 pub(crate) fn format_sign_in(outcome: &SignInOutcome) -> String {

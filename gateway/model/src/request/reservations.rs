@@ -191,6 +191,15 @@ bodies! {
             => "an integer from 0 to the line's `quantity`",
     }
 
+    /// Parameters for exchanging units of an order.
+    pub struct ExchangeBody as "ExchangeRequest" {
+        quantity: Quantity,
+        from_product_id: Option<ProductId> => "the product of one of the order's `lines`, or null if it has only one",
+        to_product_id: ProductId => "another product of the order's sale",
+        /// Otherwise, the old units count as sold until a return names them.
+        restock: Flag => "true to put the old units on sale now, or false",
+    }
+
     /// Parameters for returning units of an order.
     pub struct ReturnBody as "ReturnRequest" {
         quantity: Quantity,

@@ -97,6 +97,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("Confirmation", json!({"amount": 1999, "currency": "usd", "payment_reference": "txn_8841"})),
         ("RefundRequest", json!({"amount": 500, "restock": false})),
         ("ReturnRequest", json!({"quantity": 1})),
+        ("ExchangeRequest", json!({"quantity": 1, "to_product_id": "phone.blue"})),
         ("OrderPatch", json!({"metadata": {"city": "Dresden"}})),
         ("AccessDescription", json!({"mode": "queue", "max_active": 200, "admission_seconds": 120})),
         ("ClearanceRequest", json!({"reason": "fraud_warning"})),
@@ -152,7 +153,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1", "capture": "captured", "captured_amount": 1999,
         "refunded_amount": 0, "returned_quantity": 0, "dispute": null, "metadata": {}, "charges": null,
         "lines": [{
-            "product_id": PRODUCT_ID, "sku": "SMP-1", "quantity": 1, "unit_amount": 1999,
+            "product_id": PRODUCT_ID, "name": "Sample", "sku": "SMP-1", "quantity": 1, "unit_amount": 1999,
             "returned_quantity": 0, "refunded_quantity": 0, "total_amount": 1999, "quantity_to_ship": 1,
         }],
         "created_at": "2026-11-27T18:01:15.204Z", "number": "1EC90792", "buyer_name": null,

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use api_model::ApiEnum;
+use engine::exchange::ExchangeConflict;
 use engine::sale::AddressProblem;
 use engine::sign_in::SignInConflict;
 use engine::view::{OrderStatus, ReservationStatus};
@@ -12,6 +13,44 @@ use super::{access, carts_and_codes};
 use crate::http::problem::code::ErrorCode;
 use crate::http::problem::response::{Problem, ProblemExtension};
 use crate::http::time;
+
+fn conflict_with_reason(reason: &str, detail: &'static str) -> Problem {
+    let reason = ProblemExtension::Reason(Box::new((reason.to_owned(), Vec::new())));
+    Problem::new(ErrorCode::Conflict, detail).with_extension(reason)
+}
+
+fn exchange_conflict(conflict: ExchangeConflict) -> Problem {
+    let detail: Cow<'static, str> = match conflict {
+        ExchangeConflict::Lanes => "a product with `lanes` cannot be exchanged atomically; refund it instead".into(),
+        ExchangeConflict::UndecidedDraw => "the sale's units belong to its draw; retry when that is done".into(),
+        ExchangeConflict::SaleCancelled => "the order's sale was cancelled, so it has nothing to exchange".into(),
+        ExchangeConflict::Restored => {
+            "sales are paused after a restore, so the stock may be wrong; retry after `flashsale cluster resume`".into()
+        }
+        ExchangeConflict::BuyerErased => "the order's buyer was erased, so nothing can be sent to them".into(),
+        ExchangeConflict::OpenRefund => {
+            "a refund of the order is pending or has failed; retry when it has succeeded, or was cleared".into()
+        }
+        ExchangeConflict::Restocked => {
+            "a refund has put the order's units back on sale, so it has none to exchange; refund it again".into()
+        }
+        ExchangeConflict::Unavailable(status) => {
+            format!("the new product's status is `{}`; choose one that can be sold", status.api_name()).into()
+        }
+        ExchangeConflict::OtherPrice => {
+            "the new product has another price, and an exchange moves no money; refund the old units and sell the new \
+             ones instead"
+                .into()
+        }
+        ExchangeConflict::TooMany => format!(
+            "an order can have {} exchanges and {} lines; refund the units instead",
+            limits::EXCHANGES_PER_ORDER,
+            limits::CART_LINES_MAX
+        )
+        .into(),
+    };
+    Problem::new(ErrorCode::Conflict, detail)
+}
 
 pub(super) fn conflict_problem(state: ConflictingStatus) -> Problem {
     let (object, status_name) = match state {
@@ -34,6 +73,17 @@ pub(super) fn conflict_problem(state: ConflictingStatus) -> Problem {
             );
             return conflict_with_status(ReservationStatus::Held, detail);
         }
+        ConflictingStatus::ChargesOutdated => {
+            let detail = "the reservation's `charges` were set for other units or another destination; send `charges` \
+                 again in the same request, or null to remove them";
+            return conflict_with_reason("charges_outdated", detail);
+        }
+        ConflictingStatus::PriceRaised => {
+            let detail = "the product's price has risen since the reservation, so its `quantity` cannot be raised; \
+                 reserve the further units separately";
+            return conflict_with_reason("price_raised", detail);
+        }
+        ConflictingStatus::Exchange(conflict) => return exchange_conflict(conflict),
         ConflictingStatus::ChargesSet => {
             let detail = "a buyer cannot change a reservation whose `charges` are set; the shop must make \
                  the change, or set `charges` to null";
@@ -147,14 +197,12 @@ pub(super) fn conflict_problem(state: ConflictingStatus) -> Problem {
         ConflictingStatus::GroupExists => {
             let detail =
                 "this group already has products; choose another `group`, or change the existing sale";
-            let reason = ProblemExtension::Reason(Box::new(("group_exists".to_owned(), Vec::new())));
-            return Problem::new(ErrorCode::Conflict, detail).with_extension(reason);
+            return conflict_with_reason("group_exists", detail);
         }
         ConflictingStatus::SimilarId => {
             let detail = "another product of this sale has the same id in another letter case; use its spelling to \
                  change it, or choose a different id";
-            let reason = ProblemExtension::Reason(Box::new(("similar_id".to_owned(), Vec::new())));
-            return Problem::new(ErrorCode::Conflict, detail).with_extension(reason);
+            return conflict_with_reason("similar_id", detail);
         }
         ConflictingStatus::DraftInDraw => {
             let detail = "buyers have entered this sale's draw, so a product cannot become a draft until it is done; \

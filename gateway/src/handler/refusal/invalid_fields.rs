@@ -145,7 +145,18 @@ pub(super) fn invalid_field_problem(field: InvalidField) -> Problem {
         }
         InvalidField::ReturnLine => Problem::invalid_field(
             "product_id",
+            "the product of one of the order's `lines` or `exchanges`; only an order with one product does not need it",
+        ),
+        InvalidField::ExchangedLine => Problem::invalid_field(
+            "from_product_id",
             "the product of one of the order's `lines`; only an order with one line does not need it",
+        ),
+        InvalidField::ExchangeProduct => {
+            Problem::invalid_field("to_product_id", "another product of the order's sale")
+        }
+        InvalidField::ExchangeQuantity { exchangeable } => Problem::invalid_field(
+            "quantity",
+            &format!("at most {exchangeable}, the units of that line which are not refunded"),
         ),
         InvalidField::ListedProduct(index) => Problem::invalid_request(format!(
             "the product at position {index} of the list, counting from 0, does not exist; check its id, or create it first"

@@ -52,14 +52,22 @@ pub struct ExportArgs {
 }
 
 impl ExportArgs {
+    pub(super) async fn run(self, path: String, connection: &ConnectionArgs) -> Result<(), Error> {
+        self.download(ApiRequest::get(path), connection).await
+    }
+
     /// Downloads to a temporary file first, so that a failed transfer can restart on another node and never
     /// prints half a file.
-    pub(super) async fn run(self, path: String, connection: &ConnectionArgs) -> Result<(), Error> {
+    pub(in crate::admin_client) async fn download(
+        self,
+        request: ApiRequest,
+        connection: &ConnectionArgs,
+    ) -> Result<(), Error> {
         let format = if connection.json { Format::Jsonl } else { self.format };
         if format == Format::Xlsx && io::stdout().is_terminal() {
-            return Err(Error::Usage("a workbook is not text; add `> entries.xlsx`".to_owned()));
+            return Err(Error::Usage("a workbook is not text; add `> export.xlsx`".to_owned()));
         }
-        let request = ApiRequest::get(path)
+        let request = request
             .query("format", Some(format.name()))
             .query("timezone", self.timezone)
             .query("delimiter", self.csv.delimiter.map(char::from))

@@ -1,4 +1,4 @@
-//! `flashsale order export`: streams orders to stdout, holding one page in memory.
+//! `flashsale order export` and `order export-refunds`. The first streams orders to stdout, holding one page in memory.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
@@ -11,6 +11,7 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::query::{OrderFilter, Paginator};
+use crate::admin_client::access_mode::ExportArgs;
 use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
 use crate::output;
 
@@ -25,10 +26,13 @@ pub struct Args {
     #[command(flatten)]
     filter: OrderFilter,
     /// Only orders created at or after this time, such as 2030-11-27T10:00:00+01:00. A packing list also has the older
-    /// orders that have become free to ship since.
+    /// orders that have become free to ship since, and the new units of exchanges.
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Time zone of the file's times and of a --since without an offset, such as Europe/Berlin.
+    /// Only orders created before this time. A date alone is the start of that day.
+    #[arg(long, value_name = "TIME")]
+    before: Option<String>,
+    /// Time zone of the file's times and of a --since or --before without an offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
     /// Export the shards that have a quorum, and name the others on stderr.
@@ -43,6 +47,35 @@ pub struct Args {
     csv: CsvOptions,
     #[command(flatten)]
     connection: ConnectionArgs,
+}
+
+/// Writes the refunds that have succeeded to stdout, each with its date and its tax.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("json", |json| json.help("Same as --format jsonl")))]
+pub struct RefundArgs {
+    /// Only refunds of this product group.
+    #[arg(long, value_name = "GROUP")]
+    group: Option<String>,
+    /// Only refunds created at or after this time. One without an offset needs --timezone.
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Only refunds created before this time. A date alone is the start of that day.
+    #[arg(long, value_name = "TIME")]
+    before: Option<String>,
+    #[command(flatten)]
+    file: ExportArgs,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(super) async fn refunds(
+    RefundArgs { group, since, before, file, connection }: RefundArgs,
+) -> Result<(), Error> {
+    let request = ApiRequest::get("/v1/refunds/export")
+        .query("group", group)
+        .query("since", since)
+        .query("before", before);
+    file.download(request, &connection).await
 }
 
 pub(super) async fn run(mut args: Args) -> Result<(), Error> {
@@ -61,15 +94,19 @@ pub(super) async fn run(mut args: Args) -> Result<(), Error> {
         return Err(Error::Usage(message.to_owned()));
     }
 
-    if let Some(text) = &args.since {
-        crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref());
-    }
-    let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
-    let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
+    let parse = |flag: &str, text: Option<String>| {
+        let Some(text) = text else { return Ok(None) };
+        crate::admin_client::time_flags::warn_if_surprising(flag, &text, args.timezone.as_ref());
+        let time = catalog::time::parse(&text, args.timezone.as_ref());
+        time.map(Some).map_err(|error| Error::Usage(format!("{flag}: {error}")))
+    };
+    let period = Period::new(parse("--since", args.since)?, parse("--before", args.before)?);
+    let period = period.map_err(|error| Error::Usage(error.to_owned()))?;
 
     let skipped_shards = if args.partial { unavailable_shards(&args.connection).await? } else { None };
     let api = args.connection.api_client()?;
-    let export = OrderExport { api, filter: args.filter, period: args.columns.period(since), skipped_shards };
+    let export =
+        OrderExport { api, filter: args.filter, period: args.columns.period(period), skipped_shards };
     // The group's products may be on a skipped shard.
     if export.skipped_shards.is_none() {
         export.check_group_has_products().await?;
@@ -193,6 +230,8 @@ impl OrderExport {
         }
 
         let mut layout = options.into_layout(key_counts.most_frequent_keys());
+        layout.period = self.period;
+        layout.product_id.clone_from(&self.filter.product);
         if layout.needs_products() {
             let request = ApiRequest::get("/v1/products").query("group", self.filter.group.as_ref());
             let mut paginator = Paginator::new(&self.api, request);
@@ -238,12 +277,13 @@ impl OrderExport {
         while let Some(page) = paginator.next_page::<OrderJson>().await? {
             for (details, json) in page {
                 let created_at = parse_time(&details.created_at)?;
-                let cleared_at = details.cleared_at.as_deref().map(parse_time).transpose()?;
+                let changed_at = details.exchanges.iter().map(|it| &it.created_at).chain(&details.cleared_at);
+                let changed_at: Vec<_> = changed_at.map(|time| parse_time(time)).collect::<Result<_, _>>()?;
                 // The list is sorted newest first, so all remaining orders are older.
                 if !self.period.reaches_before(created_at) {
                     return Ok(count);
                 }
-                if self.period.contains(created_at, cleared_at) {
+                if self.period.has_order(created_at, changed_at.into_iter()) {
                     visit(details, json).map_err(output_error)?;
                     count += 1;
                 }

@@ -18,7 +18,7 @@ const RATE_LIMIT_RETRIES_MAX: u32 = 150;
 pub struct OrderFilter {
     /// Only orders of this product.
     #[arg(long, value_name = "ID", conflicts_with = "group")]
-    product: Option<String>,
+    pub(super) product: Option<String>,
     /// Only orders of this product group.
     #[arg(long, value_name = "GROUP")]
     pub(super) group: Option<String>,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api_model::{FunnelJson, ProductReportJson, ReportJson, RevenueJson, TimelinePointJson};
+use api_model::{FunnelJson, ProductReportJson, ReportJson, RevenueJson, TaxJson, TimelinePointJson};
 use catalog::money::format_with_currency;
 
 use crate::admin_client::table::{Table, render_labeled_values};
@@ -27,6 +27,7 @@ pub(super) fn format_report(report: ReportJson) -> String {
 
     let fields = [
         ("group", Some(report.group)),
+        ("sale", report.sale_cancelled.then(|| "cancelled".to_owned())),
         ("opened", report.opened_at),
         (
             "sold out",
@@ -60,7 +61,10 @@ pub(super) fn format_report(report: ReportJson) -> String {
         revenue.push_row([&amount, &refunded, &net, &tax, &refunded_tax]);
     }
 
-    let mut products = Table::new(["product", "name", "sold", "left", "refused", "waitlisted", "sold out"]);
+    let taxes = report.taxes.iter().any(|row| row.rate.is_some()).then(|| format_taxes(&report.taxes));
+    let headings =
+        ["product", "name", "sold", "left", "refused", "waitlisted", "sold out", "kept", "after refunds"];
+    let mut products = Table::new(headings);
     for ProductReportJson {
         product_id,
         name,
@@ -70,9 +74,14 @@ pub(super) fn format_report(report: ReportJson) -> String {
         sold_out_at,
         refused,
         waitlisted,
+        units_kept,
+        revenue,
     } in report.products
     {
         let sold_out_at = sold_out_at.unwrap_or_default();
+        let net = revenue
+            .iter()
+            .map(|it| format_with_currency(it.amount.saturating_sub(it.refunded_amount), &it.currency));
         products.push_row([
             &product_id,
             &name,
@@ -81,6 +90,8 @@ pub(super) fn format_report(report: ReportJson) -> String {
             &refused,
             &waitlisted,
             &sold_out_at,
+            &units_kept,
+            &Vec::from_iter(net).join(", "),
         ]);
     }
 
@@ -92,5 +103,22 @@ pub(super) fn format_report(report: ReportJson) -> String {
         timeline.push_row([at, refused, held, ordered, expired]);
     }
 
-    [fields, revenue.render(), products.render(), timeline.render()].join("\n\n")
+    let parts =
+        [fields, revenue.render()].into_iter().chain(taxes).chain([products.render(), timeline.render()]);
+    Vec::from_iter(parts).join("\n\n")
+}
+
+fn format_taxes(taxes: &[TaxJson]) -> String {
+    let mut table = Table::new(["taxed in", "rate", "revenue after refunds", "tax after refunds"]);
+    for TaxJson { country, rate, revenue } in taxes {
+        let net =
+            |amount: u64, refunded| format_with_currency(amount.saturating_sub(refunded), &revenue.currency);
+        table.push_row([
+            &country.as_deref().unwrap_or(if rate.is_some() { "any" } else { "other" }),
+            &rate.map(|rate| format!("{rate}%")).unwrap_or_default(),
+            &net(revenue.amount, revenue.refunded_amount),
+            &net(revenue.tax_amount, revenue.refunded_tax_amount),
+        ]);
+    }
+    table.render()
 }

@@ -113,9 +113,13 @@ impl Composer {
 
         let mut draft = self.draft(node, kind, product.group().parse().ok().as_ref()).await;
         let name_of = |id: &ProductId| {
+            let time = match notice {
+                Notice::Order { order, .. } => order.bought_at(id),
+                Notice::Step { .. } => UnixMillis::NEVER,
+            };
             node.product_cache
                 .product(id)
-                .map_or_else(|| id.to_string(), |product| product.terms.name.to_string())
+                .map_or_else(|| id.to_string(), |product| product.name_at(time).to_string())
         };
         let names = match notice {
             Notice::Order { order, .. } => order.lines().iter().map(|it| name_of(&it.product)).collect(),
@@ -133,6 +137,9 @@ impl Composer {
         match notice {
             Notice::Order { id, order, refund, .. } => {
                 draft.add_order(order, &names);
+                if let Some(exchange) = order.extension.exchanges.last().filter(|_| kind == Kind::Exchange) {
+                    draft.content.product = format!("{} × {}", exchange.quantity, name_of(&exchange.to));
+                }
                 if let Some(refund) = refund {
                     draft.content.amount = draft.money(refund.price.amount, refund.price.currency);
                     if !refund.lines.is_empty() {
@@ -270,7 +277,7 @@ impl Draft<'_> {
         );
 
         self.content.facts.push(self.row("order.number", order.id.number()));
-        if !matches!(self.content.kind, Kind::Refund | Kind::OrderCancellation) {
+        if !matches!(self.content.kind, Kind::Refund | Kind::OrderCancellation | Kind::Exchange) {
             self.content.lines = self.price_lines(order, names);
         }
 
@@ -283,7 +290,7 @@ impl Draft<'_> {
             // Only the buyer can open an order on the sale page.
             self.content.link += &format!("?order={}", order.id);
         }
-        if self.content.kind == Kind::Confirmation {
+        if matches!(self.content.kind, Kind::Confirmation | Kind::Exchange) {
             self.content.facts.extend(self.destination(order));
         }
     }

@@ -33,6 +33,7 @@ impl Channel {
             Kind::SignIn => Channel::SignIn,
             Kind::Turn | Kind::Offer | Kind::DrawWin => Channel::Urgent,
             Kind::Confirmation
+            | Kind::Exchange
             | Kind::Refund
             | Kind::OrderCancellation
             | Kind::Withdrawal

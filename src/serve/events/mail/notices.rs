@@ -72,6 +72,10 @@ impl Notifier {
             EventPayload::Refund(refund) if refund.status == RefundStatus::Succeeded => {
                 if refund.price.amount > 0 { Kind::Refund } else { Kind::OrderCancellation }
             }
+            EventPayload::OrderCorrection(order) => {
+                let exchange = order.extension.exchanges.last()?;
+                (exchange.created_at == event.occurred_at).then_some(Kind::Exchange)?
+            }
             // An operator's request overrides `mail.disabled`.
             EventPayload::ConfirmationRequest(_) => return Some(Kind::Confirmation),
             EventPayload::WaitCancellation(_, buyer) if is_verified(buyer) => Kind::WaitCancellation,

@@ -41,6 +41,15 @@ impl ShardReader<'_> {
                 let order = self.order(*order).await?.filter(|order| is_confirmed(order));
                 order.map(|order| Notice::Order { id, order, refund: None, is_email_trusted: true })
             }
+            EventPayload::OrderCorrection(changed) => {
+                let mut notice = self.order_notice(changed.id, None, is_confirmed).await?;
+                // The mail is about the event's exchange, even if another has followed.
+                if let Some(Notice::Order { id, order, .. }) = &mut notice {
+                    order.extension.exchanges.clone_from(&changed.extension.exchanges);
+                    *id += &format!(".{}", changed.extension.exchanges.len());
+                }
+                notice
+            }
             EventPayload::Withdrawal(order) | EventPayload::SaleCancellation(order) => {
                 self.order_notice(order.id, None, |_| true).await?
             }

@@ -124,8 +124,10 @@ pub(super) async fn run_sale(client: SimClient) {
         matches!(client.submit(first.shard, command, Some(key)).await, Some(CommandResult::Done { .. }))
     };
     let save = |product: &SimProduct, is_draft| {
-        let details =
-            ProductDetails { extension: ProductDetailsExtension { is_draft }, ..Default::default() };
+        let details = ProductDetails {
+            extension: ProductDetailsExtension { is_draft, ..Default::default() },
+            ..Default::default()
+        };
         let inherited = InheritedTerms { opens_at: true, ..Default::default() };
         Command::SaveProduct(Box::new(SaveProduct {
             put: product.put_command.clone(),

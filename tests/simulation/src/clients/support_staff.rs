@@ -1,7 +1,8 @@
-//! Simulates a merchant's support staff. They refund orders, accept returned units, and ask for an order's
+//! Simulates a merchant's support staff. They refund orders, exchange and take back units, and ask for an order's
 //! payment to be read again from the payment provider.
 
 use engine::command::{Refund, RefundLines, RestockOptions, ReturnOptions, ReturnUnits};
+use engine::exchange::ExchangeUnits;
 use engine::marks::ClearableReason;
 use engine::saga::PaymentTaskStep;
 use engine::{Command, CommandResult, OmittedIfDefault, OrderId, Query, RefundId, ReturnId, ShardResponse};
@@ -51,6 +52,9 @@ fn unknown_refunds(client: &SimClient) -> Vec<(OrderId, RefundId)> {
 /// Sends each kind of change to `order` with some probability. The return and the refund use `change_number` as their
 /// idempotency key.
 pub(super) async fn change_order(client: &SimClient, order: OrderId, change_number: u64) {
+    if !change_number.is_multiple_of(3) {
+        exchange_unit(client, order, change_number).await;
+    }
     if client.rng.percent_chance(35) {
         return_units(client, order, change_number).await;
     }
@@ -127,6 +131,19 @@ async fn return_units(client: &SimClient, order: OrderId, change_number: u64) {
         Command::ReturnUnits(ReturnUnits { id, order, quantity, product: product.clone(), extension })
     })
     .await;
+}
+
+/// Only the sale with carts has several products that a buyer may swap.
+async fn exchange_unit(client: &SimClient, order: OrderId, change_number: u64) {
+    let Some(sale) = client.env.cart_sale.as_ref().filter(|sale| sale.products[0].shard == order.shard())
+    else {
+        return;
+    };
+    let from = choose_line(client, order).await.map(|mut line| line.units.remove(0).0);
+    let to = client.rng.choose(&sale.products).id.clone();
+    let exchange = ExchangeUnits { order, from, to, quantity: 1, restock: client.rng.percent_chance(50) };
+    submit(client, order, "exchanges", change_number, || Command::ExchangeUnits(Box::new(exchange.clone())))
+        .await;
 }
 
 /// Sends a command with an idempotency key. Sometimes sends it again after a delay, during which the order

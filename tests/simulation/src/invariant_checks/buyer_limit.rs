@@ -40,9 +40,9 @@ impl BuyerLimitCheck {
                 self.add_units(log_index, product, &view.buyer, units_in(&new) - units_in(&old));
             }
         }
-        if let Some((order, lines)) = self.restock_tracker.restocked_by_event(event) {
-            for (product, units) in lines {
-                self.add_units(log_index, &product, &order.buyer, -i64::from(units));
+        if let Some((order, changes)) = self.restock_tracker.changes_by_event(event) {
+            for change in changes.into_iter().filter(|change| change.kept != 0) {
+                self.add_units(log_index, &change.product, &order.buyer, change.kept);
             }
         }
     }

@@ -14,7 +14,7 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 59] = [
+const COMMON_COUNTERS: [&str; 60] = [
     "waited attempts: fenced after freed stock",
     "waited attempts: fenced after a freed limit",
     "waited attempts: fenced after a command",
@@ -52,6 +52,7 @@ const COMMON_COUNTERS: [&str; 59] = [
     "orders corrected",
     "confirmations requested",
     "orders cleared",
+    "units exchanged",
     "free orders cancelled",
     "forced erasures",
     "activities recorded",
@@ -151,6 +152,7 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::RequestWithdrawal(..) => "withdrawals requested",
         Command::EditOrder(..) => "orders corrected",
         Command::ResendConfirmation(_) => "confirmations requested",
+        Command::ExchangeUnits(_) => "units exchanged",
         Command::ClearOrder(..) => "orders cleared",
         Command::CancelFreeOrder(_) => "free orders cancelled",
         Command::ForceEraseBuyer(_) => "forced erasures",

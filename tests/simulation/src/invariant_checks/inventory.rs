@@ -44,8 +44,9 @@ impl InventoryCheck {
             if let EventPayload::Adjustment(adjustment) = &event.payload {
                 self.note_protection(&adjustment.product, &adjustment.stock);
             }
-            for (product, units) in self.restocks.restocked_by_event(event).into_iter().flat_map(|it| it.1) {
-                self.unit_counts_by_product.entry(product).or_default().sold -= u64::from(units);
+            for change in self.restocks.changes_by_event(event).into_iter().flat_map(|it| it.1) {
+                let sold = &mut self.unit_counts_by_product.entry(change.product).or_default().sold;
+                *sold = sold.strict_add_signed(change.sold);
             }
         }
 

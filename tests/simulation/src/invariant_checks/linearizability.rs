@@ -262,6 +262,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             Command::AbandonPayment(abandon) => Some(reservation_creation_index(&abandon.reservation)),
             Command::Refund(refund) => Some(order_creation_index(&refund.order)),
             Command::ReturnUnits(units) => Some(order_creation_index(&units.order)),
+            Command::ExchangeUnits(exchange) => Some(order_creation_index(&exchange.order)),
             Command::SyncOrder(id)
             | Command::RequestWithdrawal(id, _)
             | Command::EditOrder(id, _)

@@ -1,9 +1,10 @@
 //! Works out from a shard's events when sold units go back on sale. A unit goes back on sale at most once:
 //! when it is returned, when it or its whole order is refunded with `restock` set, or when the capture of its
-//! payment fails.
+//! payment fails. It also follows exchanges, which move units between products.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engine::exchange::Exchange;
 use engine::view::{OrderStatus, OrderView, RefundStatus, RefundView};
 use engine::{Event, EventPayload, OrderId, ProductId, RefundId};
 
@@ -24,15 +25,68 @@ pub(super) struct RestockTracker {
     unreported_units: BTreeMap<(OrderId, ProductId), u32>,
     /// What they have also restocked if a refund without restock stands for a return.
     optional_units: BTreeMap<(OrderId, ProductId), u32>,
+    exchanges: BTreeMap<OrderId, Vec<Exchange>>,
+    /// The units of the current return that belong to exchanges.
+    exchanged_returns: u32,
+}
+
+/// What an event does to a product's sold units, and to those that count against the buyer's limit.
+pub(super) struct UnitChange {
+    pub(super) product: ProductId,
+    pub(super) sold: i64,
+    pub(super) kept: i64,
 }
 
 impl RestockTracker {
-    /// Returns the order and the units of each line that `event` puts back on sale, or `None` if the event
-    /// has no order.
-    pub(super) fn restocked_by_event<'a>(
+    /// Returns `None` if the event has no order.
+    pub(super) fn changes_by_event<'a>(
         &mut self,
         event: &'a Event,
-    ) -> Option<(&'a OrderView, Vec<(ProductId, u32)>)> {
+    ) -> Option<(&'a OrderView, Vec<UnitChange>)> {
+        let mut changes = match &event.payload {
+            EventPayload::Return(view) => self.follow_exchanges(&view.order),
+            EventPayload::OrderCorrection(order) => self.follow_exchanges(order),
+            _ => Vec::new(),
+        };
+
+        let (order, lines) = self.restocked_by_event(event)?;
+        for (product, units) in lines {
+            changes.push(UnitChange { product, sold: -i64::from(units), kept: -i64::from(units) });
+        }
+        Some((order, changes))
+    }
+
+    fn follow_exchanges(&mut self, order: &OrderView) -> Vec<UnitChange> {
+        let known = self.exchanges.insert(order.id, order.extension.exchanges.clone()).unwrap_or_default();
+        let mut changes = Vec::new();
+        self.exchanged_returns = 0;
+        for (old, new) in known.iter().zip(&order.extension.exchanges) {
+            let units = new.returned_units - old.returned_units;
+            self.exchanged_returns += units;
+            changes.push(UnitChange { product: new.from.clone(), sold: -i64::from(units), kept: 0 });
+        }
+
+        for exchange in &order.extension.exchanges[known.len()..] {
+            // The exchange takes over the returns that its line no longer shows.
+            let left =
+                order.lines().iter().find(|it| it.product == exchange.from).map_or(0, |it| it.returned_units);
+            let restocked = self.restocked_units.insert((order.id, exchange.from.clone()), left).unwrap_or(0);
+            let earlier = i64::from(restocked) - i64::from(left);
+
+            let [quantity, returned] = [exchange.quantity, exchange.returned_units].map(i64::from);
+            changes.push(UnitChange {
+                product: exchange.from.clone(),
+                sold: earlier - returned,
+                kept: earlier - quantity,
+            });
+            changes.push(UnitChange { product: exchange.to.clone(), sold: quantity, kept: quantity });
+        }
+        changes
+    }
+
+    /// Returns the order and the units of each line that `event` puts back on sale, or `None` if the event
+    /// has no order.
+    fn restocked_by_event<'a>(&mut self, event: &'a Event) -> Option<(&'a OrderView, Vec<(ProductId, u32)>)> {
         let (order, returned) = match &event.payload {
             EventPayload::Refund(refund) if !refund.lines.is_empty() => {
                 self.on_line_refund(refund);
@@ -60,7 +114,9 @@ impl RestockTracker {
             let unreported = self.unreported_units.remove(&key).unwrap_or(0);
             let optional = self.optional_units.remove(&key).unwrap_or(0);
             let restocked = self.restocked_units.entry(key).or_default();
-            let returned = returned.filter(|it| *it.product() == line.product).map_or(0, |it| it.quantity);
+            let returned = returned
+                .filter(|it| *it.product() == line.product)
+                .map_or(0, |it| it.quantity - self.exchanged_returns);
             let returned = returned + optional.min(line.returned_units.saturating_sub(*restocked + returned));
             // Count at most the line's units that are not restocked yet. If the shard restocks more, the
             // simulation's stock checks report the difference.

@@ -51,6 +51,10 @@ export const orders = (transport: Transport) => ({
     clear: (id: string, body: api.ClearanceRequest, options?: IdempotentOptions): Promise<api.Order> =>
         transport.post(v1`/orders/${id}/clear`, body, options),
 
+    /** Replaces units by those of another product of the same sale at the same price. It moves no money. */
+    exchange: (id: string, body: api.ExchangeRequest, options?: IdempotentOptions): Promise<api.Order> =>
+        transport.post(v1`/orders/${id}/exchanges`, body, options),
+
     /** Makes the cluster read the order's captured amount, refunds and disputes from the provider. */
     sync: (id: string, options?: RequestOptions): Promise<api.Order> =>
         transport.send({ method: "POST", path: v1`/orders/${id}/sync` }, options),
@@ -77,6 +81,10 @@ export const refunds = (transport: Transport) => ({
 
     retrieve: (id: string, options?: RequestOptions): Promise<api.Refund> =>
         transport.get(v1`/refunds/${id}`, options),
+
+    /** Returns a file of the refunds that have succeeded, each with its tax. */
+    export: (query?: api.RefundExportQuery, options?: RequestOptions): Promise<Blob> =>
+        transport.download(v1`/refunds/export`, query, options),
 
     /** Marks a refund with `outcome_unknown` as failed. It cancels nothing at the provider. */
     abandon: (orderId: string, id: string, options?: RequestOptions): Promise<api.Refund> =>

@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { Order, OrderLine, Refund, Return } from "@flashsale/client";
+import type { Order, Refund, Return } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
@@ -11,6 +11,7 @@ import { sendOnce } from "../kit/once";
 import { parseCount, tryParse } from "../kit/parse";
 import { useProductNames } from "../products/names";
 import { ClearButtons } from "./do-not-ship";
+import { canExchange, ExchangeDialog } from "./exchange";
 import { canRefund, isFinal, refundableAmount } from "./model";
 import { RefundDialog } from "./refund";
 
@@ -33,7 +34,12 @@ export function OrderActions(props: Props): JSX.Element {
                 </DialogButton>
             )}
             <ClearButtons order={order} onChange={props.onChange} />
-            {keptUnits(order.lines) > 0 && order.capture !== "pending" && (
+            {canExchange(order) && (
+                <DialogButton label="Exchange">
+                    {(close) => <ExchangeDialog {...props} onClose={close} />}
+                </DialogButton>
+            )}
+            {returnableUnits(order).size > 0 && order.capture !== "pending" && (
                 <DialogButton label="Return">
                     {(close) => <ReturnDialog {...props} onClose={close} />}
                 </DialogButton>
@@ -47,8 +53,15 @@ export function OrderActions(props: Props): JSX.Element {
     );
 }
 
-function keptUnits(lines: OrderLine[]): number {
-    return lines.reduce((sum, line) => sum + line.quantity - line.returned_quantity, 0);
+/** Counts the sold units by product. Exchanged ones come first, because staff expect them. */
+function returnableUnits({ lines, exchanges = [] }: Order): Map<string, number> {
+    const units = new Map<string, number>();
+    for (const part of [...exchanges, ...lines]) {
+        const id = "from_product_id" in part ? part.from_product_id : part.product_id;
+        const sold = part.quantity - part.returned_quantity;
+        if (sold > 0) units.set(id, (units.get(id) ?? 0) + sold);
+    }
+    return units;
 }
 
 const OTHER_UNITS_LABEL = "These are not the refunded units";
@@ -59,14 +72,21 @@ function describeReturn({ quantity, already_restocked_quantity: matched }: Retur
 }
 
 function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
-    const [lines] = useState(order.lines.filter((line) => keptUnits([line]) > 0));
-    const nameOf = useProductNames(order.lines);
-    const unitsOf = (id: string) => keptUnits(lines.filter(({ product_id }) => product_id === id));
-    const valuesFor = (id: string) => ({ product_id: id, quantity: String(unitsOf(id)), restock_all: false });
-    const form = useForm(valuesFor(lines[0]?.product_id ?? ""));
+    const [returnable] = useState(returnableUnits(order));
+    const ids = [...returnable.keys()];
+    const nameOf = useProductNames([...order.lines, ...ids.map((product_id) => ({ product_id }))]);
+    const unitsOf = (id: string) => returnable.get(id) ?? 0;
+    const valuesFor = (id: string) => {
+        const exchange = order.exchanges?.find(
+            (it) => it.from_product_id === id && it.returned_quantity < it.quantity,
+        );
+        const quantity = exchange ? exchange.quantity - exchange.returned_quantity : unitsOf(id);
+        return { product_id: id, quantity: String(quantity), restock_all: false };
+    };
+    const form = useForm(valuesFor(ids[0] ?? ""));
     const units = unitsOf(form.values.product_id);
-    const isCart = order.lines.length > 1;
-    const hasRefund = lines.some(
+    const isCart = order.lines.length > 1 || !!order.exchanges;
+    const hasRefund = order.lines.some(
         (line) => line.product_id === form.values.product_id && line.refunded_quantity > 0,
     );
     const parseQuantity = (text: string): number => parseCount(text, 1, units);
@@ -77,7 +97,7 @@ function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
             ...(isCart && { product_id: form.values.product_id }),
             ...(form.values.restock_all && { restock_all: true }),
         };
-        const change = { name: `return:${order.id}`, shown: [keptUnits(lines)] };
+        const change = { name: `return:${order.id}`, shown: [...returnable.values()] };
         await sendOnce(change, describeReturn, (options) => client.returns.create(order.id, body, options));
         onChange();
     }
@@ -94,9 +114,7 @@ function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
             {isCart && (
                 <SelectField
                     label="Product"
-                    options={Object.fromEntries(
-                        lines.map(({ product_id }) => [product_id, nameOf(product_id)]),
-                    )}
+                    options={Object.fromEntries(ids.map((id) => [id, nameOf(id)]))}
                     value={form.values.product_id}
                     onChange={(id) => form.reset(valuesFor(id))}
                 />

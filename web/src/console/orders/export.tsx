@@ -5,13 +5,27 @@ import type { RequestOptions } from "@flashsale/client";
 import { plural } from "../../shared/format";
 import { client, Loaded, toast, useLoad } from "../kit";
 import { ExportDialog, type FileOptions } from "../kit/export";
-import { Checkbox, SelectField, TextField, useForm } from "../kit/form";
-import { parseText } from "../kit/parse";
+import { Checkbox, SelectField, TextField, TimeField, useForm } from "../kit/form";
+import { optional, parseLocalTime, parseText } from "../kit/parse";
 import { type Filter, listOrders, type Match, matchesOf } from "./filter";
 
-const CONTENTS = { all: "All columns", packing: "Packing list", chosen: "Chosen columns" };
+const CONTENTS = {
+    all: "All columns",
+    packing: "Packing list",
+    chosen: "Chosen columns",
+    refunds: "Refunds",
+};
 
-type Values = { match: string; content: keyof typeof CONTENTS; columns: string; per_line: boolean };
+type Values = {
+    match: string;
+    content: keyof typeof CONTENTS;
+    columns: string;
+    per_line: boolean;
+    since: string;
+    before: string;
+};
+
+const FILE_NAMES = { all: "orders", packing: "packing-list", chosen: "orders", refunds: "refunds" };
 
 /** Returns the readings of the search text that find an order. An export takes only one of them. */
 async function fruitfulMatches(filter: Filter, signal?: AbortSignal): Promise<Match[]> {
@@ -32,6 +46,17 @@ function reportHeldBack({ headers }: Response): void {
     if (heldBack > 0) toast(`Held back ${plural(heldBack, "order")} that must not ship`);
 }
 
+function describeFile(filter: Filter, content: Values["content"]): string {
+    if (content === "refunds")
+        return `The file has a row for each refund of ${filter.group ? "the chosen sale" : "any sale"}, with its date and tax.`;
+
+    const isFiltered = Object.values(filter).some(Boolean);
+    const scope = isFiltered ? "every order that matches the current search and filters" : "all orders";
+    return content === "packing"
+        ? `The file covers ${scope}. It has a row for each product to ship, with the address. It leaves out the orders that must not ship.`
+        : `The file covers ${scope}. It can include orders that must not be shipped. Use the packing list for that.`;
+}
+
 export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose: () => void }): JSX.Element {
     const matches = useLoad(JSON.stringify(filter), (signal) => fruitfulMatches(filter, signal));
     const form = useForm<Values>({
@@ -39,11 +64,17 @@ export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose
         content: "all",
         columns: "id, status, product_name, quantity, amount, currency, metadata.name, metadata.email",
         per_line: false,
+        since: "",
+        before: "",
     });
     const { content, per_line } = form.values;
     const isPacking = content === "packing";
 
     async function request(file: FileOptions, options: RequestOptions): Promise<Blob> {
+        const period = form.parse({ since: optional(parseLocalTime), before: optional(parseLocalTime) });
+        if (content === "refunds")
+            return client.refunds.export({ ...file, ...period, group: filter.group }, options);
+
         const columns = content === "chosen" ? form.parse({ columns: parseText }).columns : null;
         const match = (matches.data ?? (await fruitfulMatches(filter, options.signal)))[
             Number(form.values.match)
@@ -52,6 +83,7 @@ export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose
         return client.orders.export(
             {
                 ...file,
+                ...period,
                 ...match,
                 status: filter.status,
                 ...(filter.product ? { product_id: filter.product } : { group: filter.group }),
@@ -65,21 +97,9 @@ export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose
         );
     }
 
-    const isFiltered = Object.values(filter).some(Boolean);
     return (
-        <ExportDialog
-            title="Export orders"
-            name={isPacking ? "packing-list" : "orders"}
-            request={request}
-            onClose={onClose}
-        >
-            <p>
-                The file covers{" "}
-                {isFiltered ? "every order that matches the current search and filters" : "all orders"}.{" "}
-                {isPacking
-                    ? "It has a row for each product to ship, with the address. It leaves out the orders that must not ship."
-                    : "It can include orders that must not be shipped. Use the packing list for that."}
-            </p>
+        <ExportDialog title="Export orders" name={FILE_NAMES[content]} request={request} onClose={onClose}>
+            <p>{describeFile(filter, content)}</p>
             <Loaded load={matches} rows={1}>
                 {(found) =>
                     found.length > 1 && (
@@ -101,7 +121,11 @@ export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose
                     {...form.inputs.columns}
                 />
             )}
-            {!isPacking && <Checkbox label="A row for each product of a cart" {...form.inputs.per_line} />}
+            <TimeField label="From" hint="Leave empty to start with the first." {...form.inputs.since} />
+            <TimeField label="Before" hint="Leave empty to end with the last." {...form.inputs.before} />
+            {!isPacking && content !== "refunds" && (
+                <Checkbox label="A row for each product of a cart" {...form.inputs.per_line} />
+            )}
         </ExportDialog>
     );
 }

@@ -25,6 +25,7 @@ import { OrderActions } from "./actions";
 import { ContactDetails, CorrectDialog, otherMetadata } from "./contact";
 import { DoNotShipBadges, DoNotShipNotice } from "./do-not-ship";
 import { ERASED, EraseDialog } from "./erase";
+import { Exchanges } from "./exchange";
 import { NotePanel } from "./note";
 import { UnknownRefundNotice } from "./unknown-refund";
 
@@ -189,6 +190,7 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
                     rowKey={(line) => line.product_id}
                 />
             </Section>
+            {order.exchanges && <Exchanges exchanges={order.exchanges} />}
             <Section title="Refunds">
                 {refunds.length ? (
                     <Table

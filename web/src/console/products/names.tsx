@@ -30,20 +30,22 @@ async function request(id: string): Promise<void> {
     }
 }
 
-type Item = { product_id: string; quantity?: number };
+/** An order's line has the `name` under which it was bought. */
+type Item = { product_id: string; quantity?: number; name?: string };
 
 /** Returns a function that names the items' products. Those that share a name also get their id. */
 export function useProductNames(items: Item[]): (id: string) => string {
     const known = useStore(names);
     const ids = items.map(({ product_id }) => product_id);
-    const key = ids.join();
+    const key = items.flatMap(({ product_id, name }) => (name === undefined ? product_id : [])).join();
+    const find = (id: string) => items.find(({ product_id }) => product_id === id)?.name ?? known.get(id);
     useEffect(() => {
         for (const id of key.split(",").filter(Boolean)) void request(id);
     }, [key]);
     return (id) => {
-        const name = known.get(id);
+        const name = find(id);
         if (name === undefined) return "…";
-        const isShared = ids.some((other) => other !== id && known.get(other) === name);
+        const isShared = ids.some((other) => other !== id && find(other) === name);
         return isShared ? `${isolate(name)} (${id})` : isolate(name);
     };
 }

@@ -55,6 +55,20 @@ const REVENUE_COLUMNS: Column<SaleReport["revenue"][number]>[] = [
     { header: "Tax in refunds", cell: (row) => money(row.refunded_tax_amount, row.currency), numeric: true },
 ];
 
+type Amounts = { currency: string; amount: number; refunded_amount: number };
+const afterRefunds = (row: Amounts): string => money(row.amount - row.refunded_amount, row.currency);
+
+const TAX_COLUMNS: Column<SaleReport["taxes"][number]>[] = [
+    { header: "Country", cell: ({ country, rate }) => country ?? (rate === null ? "Other orders" : "Any") },
+    { header: "Rate", cell: ({ rate }) => rate !== null && `${rate}%`, numeric: true },
+    { header: "Revenue", cell: afterRefunds, numeric: true },
+    {
+        header: "Tax",
+        cell: (row) => money(row.tax_amount - row.refunded_tax_amount, row.currency),
+        numeric: true,
+    },
+];
+
 const PRODUCT_COLUMNS: Column<SaleReport["products"][number]>[] = [
     { header: "Sold out", cell: ({ sold_out_at }) => sold_out_at && dateTime(sold_out_at) },
     { header: "Sold", cell: (product) => count(product.units_sold), numeric: true },
@@ -70,6 +84,7 @@ function Results({ report, period }: { report: SaleReport; period: number }): JS
     const shortProducts = products.filter(({ shortfall }) => shortfall > 0);
     return (
         <>
+            {report.sale_cancelled && <Notice tone="warning">This sale was cancelled.</Notice>}
             {!report.is_complete && (
                 <Notice tone="info">
                     This sale has orders from before the cluster kept reports. The funnel, the charts and the
@@ -108,6 +123,41 @@ function Results({ report, period }: { report: SaleReport; period: number }): JS
                         columns={REVENUE_COLUMNS}
                         rows={revenue}
                         rowKey={({ currency }) => currency}
+                    />
+                </Section>
+            )}
+            {report.taxes.some(({ rate }) => rate !== null) && (
+                <Section title="Tax by country" description="After refunds. The revenue includes the tax.">
+                    <Table
+                        label="Tax by country"
+                        columns={TAX_COLUMNS}
+                        rows={report.taxes}
+                        rowKey={({ currency, country, rate }) => [currency, country, rate].join()}
+                    />
+                </Section>
+            )}
+            {products.some((product) => product.revenue.length > 0) && (
+                <Section
+                    title="Results by product"
+                    description="After refunds, with a share of shipping and tax."
+                >
+                    <Table
+                        label="Results by product"
+                        columns={[
+                            { header: "Product", cell: (product) => distinctName(product, products) },
+                            {
+                                header: "Units kept",
+                                cell: (product) => count(product.units_kept),
+                                numeric: true,
+                            },
+                            {
+                                header: "Revenue",
+                                cell: (product) => product.revenue.map(afterRefunds).join(", "),
+                                numeric: true,
+                            },
+                        ]}
+                        rows={products}
+                        rowKey={({ product_id }) => product_id}
                     />
                 </Section>
             )}
