@@ -290,6 +290,10 @@ async fn wait_with_group(
     let now = time::now();
     let mut outlook = OutlookBuilder::default();
     for other in products_beside(context, id).iter().filter(|other| !has_ended(other, now)) {
+        // The sale has opened, even if it shows as scheduled or paused because this product is sold out.
+        if other.status == ProductStatus::SoldOut && other.details.is_public() {
+            return Ok(());
+        }
         outlook.add(other, now);
     }
 
