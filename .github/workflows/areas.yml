@@ -14,7 +14,7 @@ jobs:
       fail-fast: false
       matrix:
         # Most areas in a job share one build.
-        areas: [slow, recovery, s3 stripe conformance clients gate deployment benchmarks, hosts, fuzz, sinks]
+        areas: [slow, recovery, s3 stripe conformance clients gate identity deployment benchmarks, hosts, fuzz, sinks]
     runs-on: ubuntu-24.04
     # The scripts install Debian's packages, which needs Debian and root.
     container:

@@ -1,4 +1,5 @@
-# Alerts for a flashsale cluster. Each `runbook` annotation links to a section of the manual.
+# Alerts for a flashsale cluster. Each `runbook` annotation links to a section of the manual: by default in the copy that
+# the package installs, or else below the URL in the external label `manual_url`.
 #
 #   critical   P0: sales have stopped or may be incorrect. Respond at once.
 #   warning    P1: buyers are affected, or soon will be. Respond within an hour.
@@ -21,7 +22,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: quorum lost, sales have stopped on at least one shard"
-          runbook: docs/operate/recovery.md#lost-quorum
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/recovery.md#lost-quorum'
 
       - alert: FlashsaleShardWithoutLeader
         # If all of a shard's replicas are down, only the other nodes report that it exists.
@@ -30,7 +31,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: shard {{ $labels.shard }} has no leader; its products cannot be sold"
-          runbook: docs/operate/alerts.md#shard-without-a-leader
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#shard-without-a-leader'
 
       - alert: FlashsaleReplicasDiffer
         # A diverged node exits within seconds, so keep the alert firing after the gauge resets.
@@ -38,14 +39,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: replicas of shard {{ $labels.shard }} have diverged"
-          runbook: docs/operate/recovery.md#diverged-replica
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/recovery.md#diverged-replica'
 
       - alert: FlashsaleProductFrozen
         expr: max by (job, shard) (flashsale_frozen_products) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} products in shard {{ $labels.shard }} are frozen by inconsistent accounting"
-          runbook: docs/operate/alerts.md#frozen-product
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#frozen-product'
 
   - name: flashsale-p1
     rules:
@@ -55,7 +56,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} is down; sales continue only with a quorum"
-          runbook: docs/operate/alerts.md#node-down
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#node-down'
 
       # The age restarts with each leader, so repeated failures count too.
       - alert: FlashsaleBackupOverdue
@@ -65,7 +66,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: scheduled backups are overdue or failing"
-          runbook: docs/operate/backup.md#failures
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/backup.md#failures'
 
       - alert: FlashsaleBackupFailing
         expr: max by (job) (flashsale_backup_failing) == 1
@@ -73,7 +74,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: every scheduled backup fails; flashsale cluster status has the error"
-          runbook: docs/operate/backup.md#failures
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/backup.md#failures'
 
       - alert: FlashsaleSettingsDiffer
         # Settings may differ during a rolling restart, which counts as over once no node has started for 10 minutes.
@@ -84,7 +85,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} settings that must be equal differ between the nodes"
-          runbook: docs/operate/alerts.md#settings-differ
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#settings-differ'
 
       - alert: FlashsaleCommitSlow
         expr: >
@@ -94,7 +95,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: p99 commit latency of shard {{ $labels.shard }} is {{ $value | humanizeDuration }}"
-          runbook: docs/operate/alerts.md#slow-commits
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#slow-commits'
 
       - alert: FlashsalePaymentsFail
         # Failures are declined cards and failed create or confirm calls, excluding calls that the provider deferred.
@@ -110,7 +111,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of payment attempts are failing"
-          runbook: docs/operate/alerts.md#failing-payments
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#failing-payments'
 
       - alert: FlashsaleManyDeclines
         # The long window catches a card tester who is too slow for FlashsalePaymentsFail.
@@ -122,7 +123,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} payments were declined in 30 minutes, possibly by card testing"
-          runbook: docs/operate/alerts.md#many-declines
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#many-declines'
 
       - alert: FlashsalePaymentAlarm
         expr: max by (job, shard, kind) (flashsale_payment_alarms) > 0
@@ -130,7 +131,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} payment alarms of kind {{ $labels.kind }} are open"
-          runbook: docs/operate/alerts.md#open-payment-alarm
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#open-payment-alarm'
 
       - alert: FlashsalePaymentStuck
         expr: flashsale_payment_oldest_task_age_seconds{leg=~"capture|cancel|sync"} > 900
@@ -138,14 +139,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: a payment {{ $labels.leg }} has been pending for {{ $value | humanizeDuration }}"
-          runbook: docs/operate/alerts.md#stuck-payments
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#stuck-payments'
 
       - alert: FlashsalePaymentRequestsFail
         expr: sum by (job) (increase(flashsale_payment_request_failures_total[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the payment provider refuses payments or refunds because of the request or the account"
-          runbook: docs/operate/alerts.md#refused-payment-requests
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#refused-payment-requests'
 
       - alert: FlashsalePaymentKeysMismatch
         # One buyer can cause these errors too, so they must be more than a few, and than a tenth of the good payments.
@@ -156,7 +157,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: buyers are declined in the way that wrong payment keys cause"
-          runbook: docs/operate/alerts.md#wrong-payment-keys
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#wrong-payment-keys'
 
       - alert: FlashsaleEventPollsFail
         # The next poll repeats the work of a failed one, so one or two failures need no attention.
@@ -164,7 +165,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: polls of the payment provider's events fail; refunds and disputes may be missed"
-          runbook: docs/operate/alerts.md#failing-event-polls
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#failing-event-polls'
 
       - alert: FlashsaleJwtKeysUnavailable
         expr: sum by (job, instance) (increase(flashsale_jwt_key_fetches_total{outcome="failed"}[1m])) > 0
@@ -172,7 +173,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot fetch the identity provider's keys"
-          runbook: docs/operate/alerts.md#identity-provider-keys-unavailable
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#identity-provider-keys-unavailable'
+
+      - alert: FlashsaleMailFailing
+        expr: max by (job) (flashsale_mail_failing) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the mail server takes no mail, so buyers get no codes and no notice of their turn"
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#mail-failing'
 
       - alert: FlashsaleCaptchaUnavailable
         expr: sum by (job, instance) (increase(flashsale_challenges_total{outcome="unjudged"}[1m])) > 0
@@ -180,21 +189,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot verify CAPTCHA tokens, so challenged buyers get 503"
-          runbook: docs/operate/alerts.md#captcha-service-unavailable
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#captcha-service-unavailable'
 
       - alert: FlashsaleEventsUntaken
         expr: max by (job, webhook, shard) (flashsale_event_delivery_failures) >= 10
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} consecutive deliveries from shard {{ $labels.shard }} to webhook {{ $labels.webhook }} failed"
-          runbook: docs/operate/alerts.md#webhook-delivery-failures
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#webhook-delivery-failures'
 
       - alert: FlashsaleEventsMissed
         expr: sum by (job, webhook) (increase(flashsale_events_missed_total[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} events for webhook {{ $labels.webhook }} were dropped"
-          runbook: docs/operate/alerts.md#webhook-delivery-failures
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#webhook-delivery-failures'
 
       - alert: FlashsaleSinkFailing
         # The two alerts above cover webhooks.
@@ -202,14 +211,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} consecutive deliveries to sink {{ $labels.sink }} failed"
-          runbook: docs/operate/alerts.md#failing-or-lagging-sink
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#failing-or-lagging-sink'
 
       - alert: FlashsaleSinkEventsMissed
         expr: sum by (job, sink) (increase(flashsale_sink_missed_events_total{type!="webhook"}[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} events for sink {{ $labels.sink }} were dropped"
-          runbook: docs/operate/alerts.md#journal-filling
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#journal-filling'
 
       - alert: FlashsaleDeliveryLagging
         expr: max by (job, sink) (flashsale_sink_lag_seconds) > 900
@@ -217,7 +226,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: delivery to {{ $labels.sink }} is {{ $value | humanizeDuration }} behind"
-          runbook: docs/operate/alerts.md#failing-or-lagging-sink
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#failing-or-lagging-sink'
 
       - alert: FlashsaleJournalFilling
         expr: >
@@ -226,7 +235,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: undelivered events fill {{ $value | humanizePercentage }} of the journal of {{ $labels.instance }}; at 100% they are dropped"
-          runbook: docs/operate/alerts.md#journal-filling
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#journal-filling'
 
       - alert: FlashsaleJournalWriteFailing
         expr: max by (job, instance) (flashsale_journal_write_failing) == 1
@@ -234,7 +243,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot write its event journal"
-          runbook: docs/operate/alerts.md#journal-or-archive-write-failures
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#journal-or-archive-write-failures'
 
       - alert: FlashsaleArchiveFailing
         expr: max by (job, instance) (flashsale_archive_failing) == 1
@@ -242,7 +251,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot write or index its order archive"
-          runbook: docs/operate/alerts.md#journal-or-archive-write-failures
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#journal-or-archive-write-failures'
 
       - alert: FlashsaleJournalIncomplete
         # A new or lagging node fetches events and archive files from its peers within minutes.
@@ -251,7 +260,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} lacks {{ $value | humanize }} events"
-          runbook: docs/operate/alerts.md#missing-events-or-archive-files
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#missing-events-or-archive-files'
 
       - alert: FlashsaleArchiveIncomplete
         expr: sum by (job, instance) (flashsale_archive_missing_files) > 0
@@ -259,7 +268,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} lacks {{ $value }} archive files"
-          runbook: docs/operate/alerts.md#missing-events-or-archive-files
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#missing-events-or-archive-files'
 
       - alert: FlashsaleMemoryHigh
         expr: flashsale_memory_used_bytes / flashsale_memory_limit_bytes >= 0.8
@@ -267,7 +276,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit; near the limit, it stores no new holds"
-          runbook: docs/operate/alerts.md#high-memory-use
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#high-memory-use'
 
       - alert: FlashsaleOverloaded
         expr: >
@@ -277,7 +286,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: overloaded, shedding {{ $value | humanize }} requests per second"
-          runbook: docs/operate/alerts.md#overload
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#overload'
 
       - alert: FlashsaleAttemptsUnsettled
         expr: >
@@ -287,14 +296,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of attempts get no definite result"
-          runbook: docs/operate/alerts.md#attempts-without-a-definite-result
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#attempts-without-a-definite-result'
 
       - alert: FlashsaleFaults
         expr: sum by (job, instance) (increase(flashsale_http_request_panics_total[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: a request handler panicked on {{ $labels.instance }}"
-          runbook: docs/operate/alerts.md#handler-panics
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#handler-panics'
 
       - alert: FlashsaleNodeDegraded
         expr: flashsale_node_degraded == 1
@@ -302,21 +311,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} is slow, stuck or failing"
-          runbook: docs/operate/alerts.md#degraded-node
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#degraded-node'
 
       - alert: FlashsaleFileDamaged
         expr: increase(flashsale_damaged_files_total[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} found a damaged file; run flashsale audit before restarting it"
-          runbook: docs/operate/recovery.md#damaged-files
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/recovery.md#damaged-files'
 
       - alert: FlashsaleLogShortOfRoom
         expr: flashsale_log_short_of_room == 1
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} is full; the node is giving up leadership and will exit"
-          runbook: docs/operate/recovery.md#full-disk
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/recovery.md#full-disk'
 
       - alert: FlashsaleClocksApart
         expr: max by (job) (flashsale_clock_spread_seconds) > 1
@@ -324,7 +333,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: node clocks differ by {{ $value | humanizeDuration }}"
-          runbook: docs/operate/alerts.md#clock-skew
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#clock-skew'
 
       - alert: FlashsaleLogTimeWrong
         expr: max by (job) (abs(flashsale_log_time_offset_seconds)) > 5
@@ -332,7 +341,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: log time differs from the nodes' clocks by {{ $value | humanizeDuration }}, so sales open at the wrong time"
-          runbook: docs/operate/alerts.md#wrong-log-time
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#wrong-log-time'
 
       - alert: FlashsaleCannotHeal
         expr: max by (job) (flashsale_healing_blocked_nodes) > 0
@@ -340,7 +349,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the cluster cannot restore the replicas of a node"
-          runbook: docs/operate/alerts.md#cannot-heal
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#cannot-heal'
 
       - alert: FlashsaleHealingStuck
         expr: max by (job) (flashsale_healing) > 0
@@ -348,28 +357,28 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: a rejoin or a move of replicas has not finished within an hour"
-          runbook: docs/operate/alerts.md#cannot-heal
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#cannot-heal'
 
       - alert: FlashsaleNodeRejoined
         expr: time() - max by (job, node) (flashsale_rejoin_timestamp_seconds > 0) < 3600
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: node {{ $labels.node }} lost its data directory, and began to rejoin {{ $value | humanizeDuration }} ago"
-          runbook: docs/operate/alerts.md#recent-rejoin
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#recent-rejoin'
 
       - alert: FlashsaleCommitmentOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="commitment"}) > 30
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the draw of {{ $labels.group }} has waited {{ $value | humanizeDuration }} for its commitment"
-          runbook: docs/operate/alerts.md#commitment-overdue
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#commitment-overdue'
 
       - alert: FlashsaleBeaconOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="beacon"}) > 60
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the beacon round of the draw of {{ $labels.group }} is {{ $value | humanizeDuration }} overdue"
-          runbook: docs/operate/alerts.md#beacon-overdue
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#beacon-overdue'
 
       - alert: FlashsaleDrawLate
         # A draw stays late for as long as its proof is kept, so alert only during the first hour.
@@ -379,21 +388,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the draw of {{ $labels.group }} was committed late and is unproven"
-          runbook: docs/operate/alerts.md#late-commitment
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#late-commitment'
 
       - alert: FlashsaleStockShortfall
         expr: max by (job, product) (flashsale_stock_active_shortfall_units) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} held or sold units of {{ $labels.product }} do not exist"
-          runbook: docs/operate/alerts.md#stock-shortfall
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#stock-shortfall'
 
       - alert: FlashsaleGateFailingOpen
         expr: increase(flashsale_gate_failed_open_total[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has no quorum, and lets visitors through a gate without slots"
-          runbook: docs/operate/alerts.md#gate-failing-open
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#gate-failing-open'
 
       - alert: FlashsaleQueueNearlyFull
         expr: max by (job, group) (flashsale_queue_fill_ratio) > 0.9
@@ -401,7 +410,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the queue of {{ $labels.group }} is {{ $value | humanizePercentage }} full"
-          runbook: docs/operate/alerts.md#queue-nearly-full
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#queue-nearly-full'
 
   - name: flashsale-p2
     rules:
@@ -410,7 +419,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} orders have an open dispute"
-          runbook: docs/operate/alerts.md#open-dispute
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#open-dispute'
 
       - alert: FlashsaleReplicaBehind
         expr: max by (job, shard, node) (flashsale_raft_replication_lag_entries) > 1000
@@ -418,7 +427,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: node {{ $labels.node }} is {{ $value }} entries behind in shard {{ $labels.shard }}"
-          runbook: docs/operate/alerts.md#replica-lag
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#replica-lag'
 
       - alert: FlashsaleApplyBehind
         expr: flashsale_raft_apply_lag_entries > 1000
@@ -426,14 +435,14 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} unapplied entries in shard {{ $labels.shard }}"
-          runbook: docs/operate/alerts.md#replica-lag
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#replica-lag'
 
       - alert: FlashsaleElections
         expr: max by (job, shard) (changes(flashsale_raft_term[10m])) > 3
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: shard {{ $labels.shard }} held {{ $value }} elections in 10 minutes"
-          runbook: docs/operate/alerts.md#frequent-elections
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#frequent-elections'
 
       - alert: FlashsaleDiskSlow
         expr: >
@@ -443,7 +452,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: p99 log sync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
-          runbook: docs/operate/alerts.md#slow-commits
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#slow-commits'
 
       - alert: FlashsaleDiskFilling
         expr: flashsale_disk_available_bytes / flashsale_disk_size_bytes < 0.1
@@ -451,7 +460,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk space left"
-          runbook: docs/operate/recovery.md#full-disk
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/recovery.md#full-disk'
 
       - alert: FlashsaleFilesShort
         expr: process_open_fds{job=~"flashsale.*"} / process_max_fds > 0.9
@@ -459,25 +468,25 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit"
-          runbook: docs/operate/alerts.md#file-descriptor-limit
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#file-descriptor-limit'
 
       - alert: FlashsaleCertificateExpires
         expr: flashsale_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: the certificate that {{ $labels.instance }} presents to {{ $labels.to }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operate/credentials.md#renew-certificates
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/credentials.md#renew-certificates'
 
       - alert: FlashsaleCaExpires
         expr: min by (job) (flashsale_ca_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: the CA of the nodes' certificates expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operate/credentials.md#rotate-the-ca
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/credentials.md#rotate-the-ca'
 
       - alert: FlashsaleEventsRefused
         expr: sum by (job) (increase(flashsale_webhooks_total{outcome="refused"}[15m])) > 20
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} payment provider events were rejected in 15 minutes"
-          runbook: docs/operate/alerts.md#rejected-provider-events
+          runbook: '{{ or $externalLabels.manual_url "file:///usr/share/doc/flashsale" }}/docs/operate/alerts.md#rejected-provider-events'

@@ -100,7 +100,7 @@ tests:
           - exp_labels: { job: flashsale, severity: critical }
             exp_annotations:
               summary: "flashsale: quorum lost, sales have stopped on at least one shard"
-              runbook: docs/operate/recovery.md#lost-quorum
+              runbook: file:///usr/share/doc/flashsale/docs/operate/recovery.md#lost-quorum
 
   - name: a divergence seen in one scrape fires for that cluster only
     interval: 15s
@@ -186,7 +186,7 @@ tests:
           - exp_labels: { job: flashsale-key, severity: warning }
             exp_annotations:
               summary: "flashsale-key: 100% of payment attempts are failing"
-              runbook: docs/operate/alerts.md#failing-payments
+              runbook: file:///usr/share/doc/flashsale/docs/operate/alerts.md#failing-payments
 
   - name: slow card testing fires; the declines of a large sale or of a few buyers do not
     interval: 1m
@@ -245,7 +245,7 @@ tests:
           - exp_labels: { job: flashsale, severity: info }
             exp_annotations:
               summary: "flashsale: 3 orders have an open dispute"
-              runbook: docs/operate/alerts.md#open-dispute
+              runbook: file:///usr/share/doc/flashsale/docs/operate/alerts.md#open-dispute
 
   - name: one refused payment request and repeated poll failures fire; one failed poll does not
     interval: 5m
@@ -289,6 +289,21 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="FlashsaleJwtKeysUnavailable", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleCaptchaUnavailable", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+
+  - name: a lasting outage of mail fires, with a link to the site's manual
+    interval: 15s
+    external_labels: { manual_url: https://git.example/flashsale }
+    input_series:
+      - { series: 'flashsale_mail_failing{job="flashsale", instance="a"}', values: '1x20' }
+      - { series: 'flashsale_mail_failing{job="flashsale-brief", instance="a"}', values: '0x16 1x4' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FlashsaleMailFailing
+        exp_alerts:
+          - exp_labels: { job: flashsale, severity: warning }
+            exp_annotations:
+              summary: "flashsale: the mail server takes no mail, so buyers get no codes and no notice of their turn"
+              runbook: https://git.example/flashsale/docs/operate/alerts.md#mail-failing
 
   - name: load shedding and unknown outcomes
     interval: 15s

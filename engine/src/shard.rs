@@ -2,6 +2,7 @@
 
 mod access;
 mod access_codes;
+mod accounts;
 mod admission;
 mod advance_time;
 mod apply;
@@ -44,6 +45,7 @@ pub use shared::claims::{Availability, LimitClaim, UncommittedStockClaim};
 
 use crate::state::access::access_codes::AccessCodes;
 use crate::state::access::access_store::Access;
+use crate::state::buyers::accounts::Accounts;
 use crate::state::buyers::buyer::Buyers;
 use crate::state::buyers::buyer_erasures::Tombstones;
 use crate::state::buyers::sign_ins::SignIns;
@@ -122,6 +124,7 @@ pub struct Shard {
     pub(crate) quotas: Quotas,
     pub(crate) codes: AccessCodes,
     pub(crate) sign_ins: SignIns,
+    pub(crate) accounts: Accounts,
     pub(crate) cancellations: Cancellations,
     pub(crate) activity: ActivityLog,
     pub(crate) revocations: Revocations,
@@ -169,6 +172,7 @@ impl Shard {
             quotas: Quotas::default(),
             codes: AccessCodes::default(),
             sign_ins: SignIns::default(),
+            accounts: Accounts::default(),
             cancellations: Cancellations::default(),
             activity: ActivityLog::default(),
             revocations: Revocations::default(),

@@ -33,8 +33,8 @@ pub use gateway::Gateway;
 pub use handler::bot_challenge::BotChallengeConfig;
 pub use handler::context::DrainFlag;
 pub use handler::sale_page_config::{
-    CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
-    format_color,
+    CaptchaService, CaptchaWidget, ContactDetails, Messages, OpenIdClient, PaymentFormKind, SalePageConfig,
+    ShopProfile, format_color,
 };
 pub use handler::waiting_page_options::{OwnPage, OwnPages, WaitingPage, WaitingPageOptions};
 pub use http::assets::Assets;

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use config::backup::Location;
 use config::check::ConfigReport;
-use config::{Config, MailConfig, MailDestination, SinkKind};
+use config::jwt_fetcher::JwtKeyFetcher;
+use config::{Config, JwtKeySource, MailConfig, MailDestination, SinkKind};
 use payment::preflight::{Judgment, Step};
 use serde::Serialize;
 use sinks::mail::{Content, Kind, Mail, Pool, Server, Templates};
@@ -30,7 +31,7 @@ pub struct Args {
     /// Show only the settings that apply to this node.
     #[arg(long, value_name = "ID")]
     node: Option<u64>,
-    /// Try the Stripe keys, the mail server, the backup location and the sinks from this machine, and print the
+    /// Try the Stripe keys, the identity provider, the mail server, the backup location and the sinks from this machine, and print the
     /// results instead of the settings. With test keys, rehearse each path of a payment. With live keys, create nothing.
     #[arg(long)]
     live: bool,
@@ -103,6 +104,18 @@ pub async fn run(args: &Args) -> Result<(), Error> {
 
 async fn check_other_services(config: &Config, mail_to: Option<&str>) -> Vec<Check> {
     let mut checks = Vec::new();
+    if let Some(jwt) = config.auth.buyers.jwt()
+        && let Some(JwtKeySource::IdentityProvider { location, ca, .. }) = &jwt.key_source
+    {
+        let attempt = async {
+            let proxy = config.outbound_http.proxy.as_ref();
+            let fetcher = JwtKeyFetcher::new(location, &jwt.claims_policy.issuers, ca, proxy);
+            fetcher.map_err(|error| error.to_string())?.fetch().await.map_err(|error| error.to_string())?;
+            Ok("fetched the identity provider's keys".to_owned())
+        };
+        checks.push(check("auth.jwt".to_owned(), attempt).await);
+    }
+
     if let Some(mail) = &config.mail
         && let MailDestination::Server(server) = &mail.destination
     {
@@ -226,7 +239,12 @@ impl fmt::Display for LiveReport {
         }
 
         for Check { name, ok, detail, steps } in &self.live {
-            write!(f, "\n{:<6}  {name}: {detail}", if *ok { "ok" } else { "FAILED" })?;
+            write!(
+                f,
+                "\n{:<6}  {name}: {}",
+                if *ok { "ok" } else { "FAILED" },
+                output::escape_for_terminal(detail)
+            )?;
             for Step { name, finding } in steps {
                 let mark = match finding.result {
                     Judgment::Ok => "ok",

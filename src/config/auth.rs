@@ -56,6 +56,12 @@ pub enum BuyerAuthConfig {
     Jwt(Box<JwtConfig>),
 }
 
+impl BuyerAuthConfig {
+    pub fn jwt(&self) -> Option<&JwtConfig> {
+        if let BuyerAuthConfig::Jwt(jwt) = self { Some(jwt) } else { None }
+    }
+}
+
 pub(super) fn read_auth(settings: &RawSettings) -> Result<AuthConfig, Error> {
     let buyer_auth = match settings.parse_value("auth.buyers", String::deserialize)?.as_str() {
         "open" => BuyerAuthConfig::Open,
@@ -90,14 +96,13 @@ fn read_email(settings: &RawSettings, buyers: &BuyerAuthConfig) -> Result<Option
         settings.parse_section("auth.email")?;
     match buyers {
         _ if !enabled => Ok(None),
-        BuyerAuthConfig::Jwt(jwt) => Ok(Some(EmailSignInConfig {
+        BuyerAuthConfig::Jwt(_) => Ok(Some(EmailSignInConfig {
             tokens: SignInTokens::default(),
             token_lifetime,
             allowed_domains,
             blocked_domains,
             per_ip,
             pending_max: pending,
-            has_other_issuer: jwt.has_keys(),
         })),
         _ => Err(settings.error_at(
             "auth.email.enabled",

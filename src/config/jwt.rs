@@ -3,8 +3,11 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use gateway::OpenIdClient;
 use gateway::jwt::{ClaimRule, ClaimsPolicy, KeyFile, KeySet};
 use http::Uri;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Deserializer};
 
 use super::deserializers::{deserialize_and_convert, duration, has_credentials, non_empty_items};
@@ -21,10 +24,13 @@ pub struct JwtConfig {
     /// HS256 secrets shared with the issuer.
     pub hmac_secrets: KeySet,
     pub key_source: Option<JwtKeySource>,
+    /// How the sale page signs buyers in.
+    pub openid: Option<OpenIdClient>,
 }
 
 impl JwtConfig {
-    pub(super) fn has_keys(&self) -> bool {
+    /// Returns whether tokens of an identity provider are accepted.
+    pub fn has_keys(&self) -> bool {
         !self.hmac_secrets.is_empty() || self.key_source.is_some()
     }
 }
@@ -37,6 +43,8 @@ pub enum JwtKeySource {
     IdentityProvider {
         location: JwtKeyLocation,
         refresh_interval: Duration,
+        /// Trusted besides the system's roots.
+        ca: Vec<CertificateDer<'static>>,
     },
 }
 
@@ -74,7 +82,8 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
 
     let key_source = read_key_source(settings, section)?;
     let has_keys = !hmac_secrets.is_empty() || key_source.is_some();
-    if !has_keys && !settings.parse_value("auth.email.enabled", bool::deserialize)? {
+    let has_email_sign_in = settings.parse_value("auth.email.enabled", bool::deserialize)?;
+    if !has_keys && !has_email_sign_in {
         let message = "`auth.buyers` = \"jwt\", but no verification key is configured; set \
                        `auth.jwt.discovery_url`, `auth.jwt.keys_url`, `auth.jwt.keys` or `auth.jwt.secrets`, or \
                        `auth.email.enabled` for sign-in by email";
@@ -88,9 +97,23 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
         allows_anonymous: settings.parse_value("auth.jwt.allow_anonymous", bool::deserialize)?,
         leeway: settings.parse_value("auth.jwt.leeway", duration::<_, 0, 300_000>)?,
         defers_signatures: settings.parse_value("auth.jwt.defer_signatures", bool::deserialize)?,
+        uses_email: match settings.parse_value("auth.jwt.buyer_id", String::deserialize)?.as_str() {
+            "sub" => false,
+            "email" => true,
+            _ => return Err(settings.invalid_value_error("auth.jwt.buyer_id")),
+        },
     };
+    if has_keys && has_email_sign_in && !claims_policy.uses_email {
+        let message = "with both an identity provider and `auth.email.enabled`, one person would be two buyers; set \
+                       `auth.jwt.buyer_id` = \"email\", or turn one kind of sign-in off";
+        return Err(settings.error_at("auth.email.enabled", message));
+    }
+
+    let client_id = settings.parse_value("auth.jwt.client_id", Option::<String>::deserialize)?;
+    // The page sends its ID token, whose audience is the client.
+    claims_policy.audiences.extend(client_id.clone());
     // A default would refuse the buyers' tokens only once the sale is running.
-    if has_keys && !settings.is_set("auth.jwt.audiences") {
+    if has_keys && client_id.is_none() && !settings.is_set("auth.jwt.audiences") {
         let message = "`auth.jwt.audiences` is missing, and an identity provider signs the tokens for other services \
                        with the same keys; list the `aud` of your buyers' tokens, or set it to [] if they have none";
         return Err(settings.error_at("auth.jwt", message));
@@ -108,12 +131,51 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
             JwtKeyLocation::KeysUrl(_) => {}
         }
     }
-    Ok(JwtConfig { claims_policy, hmac_secrets, key_source })
+
+    let openid = client_id.map(|id| read_openid_client(settings, id, &claims_policy)).transpose()?;
+    Ok(JwtConfig { claims_policy, hmac_secrets, key_source, openid })
+}
+
+fn read_openid_client(
+    settings: &RawSettings,
+    client_id: String,
+    policy: &ClaimsPolicy,
+) -> Result<OpenIdClient, Error> {
+    const KEY: &str = "auth.jwt.client_id";
+    if client_id.is_empty() || client_id.contains(char::is_whitespace) {
+        return Err(settings.invalid_value_error(KEY));
+    }
+    if !settings.is_set("auth.jwt.discovery_url") {
+        return Err(settings.missing_key_error("auth.jwt.discovery_url", KEY));
+    }
+    if settings.is_set("shop.login_url") {
+        let message = "the sale page has one button for the shop's accounts; remove `shop.login_url` or `auth.jwt.client_id`";
+        return Err(settings.error_at(KEY, message));
+    }
+
+    // The nodes may reach the provider under another name than browsers do, and `issuers` then has the public one.
+    let issuer = policy.issuers.iter().find(|issuer| parse_key_url(issuer).is_some());
+    let message = "`auth.jwt.client_id` needs the provider's https:// URL in `auth.jwt.issuers`";
+    Ok(OpenIdClient { issuer: issuer.ok_or_else(|| settings.error_at(KEY, message))?.clone(), client_id })
+}
+
+fn read_ca(settings: &RawSettings) -> Result<Vec<CertificateDer<'static>>, Error> {
+    const KEY: &str = "auth.jwt.ca";
+    if !settings.is_set(KEY) {
+        return Ok(Vec::new());
+    }
+
+    let failed = |cause: &str| settings.error_at(KEY, format!("`{KEY}`: {cause}"));
+    let pem =
+        catalog::text::read(&settings.resolve_path(KEY)?).map_err(|cause| failed(&cause.to_string()))?;
+    let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
+    certificates.ok().filter(|it| !it.is_empty()).ok_or_else(|| failed("the file has no PEM certificate"))
 }
 
 fn read_key_source(settings: &RawSettings, section: KeySettings) -> Result<Option<JwtKeySource>, Error> {
+    let ca = read_ca(settings)?;
     let identity_provider_source =
-        |location| JwtKeySource::IdentityProvider { location, refresh_interval: section.refresh };
+        |location| JwtKeySource::IdentityProvider { location, refresh_interval: section.refresh, ca };
     Ok(Some(match (section.keys, section.keys_url, section.discovery_url) {
         (None, None, None) => return Ok(None),
         (Some(path), None, None) if path.starts_with("https://") || path.starts_with("http://") => {
@@ -170,7 +232,7 @@ fn discovery_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::
 
 /// Parses a URL from which keys may be fetched. Anyone who can alter the response can substitute their own
 /// keys and forge tokens, so plain HTTP is allowed only on loopback.
-pub fn parse_key_url(text: &str) -> Option<Uri> {
+pub(super) fn parse_key_url(text: &str) -> Option<Uri> {
     // Use the HTTP client's parser first, because it is stricter than `Uri`'s, for example about ports.
     let url: Uri = reqwest::Url::parse(text).ok()?.as_str().parse().ok()?;
     let is_secure = match url.scheme_str()? {
@@ -181,7 +243,7 @@ pub fn parse_key_url(text: &str) -> Option<Uri> {
     (is_secure && !has_credentials(&url)).then_some(url)
 }
 
-pub fn is_loopback_url(url: &Uri) -> bool {
+pub(super) fn is_loopback_url(url: &Uri) -> bool {
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

@@ -7,6 +7,7 @@ use http::{StatusCode, Uri};
 use http_body_util::{BodyExt, Limited};
 use payment::client::{HttpTransport, Transport, root_cause};
 use reqwest::{ClientBuilder, Proxy, RequestBuilder};
+use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 
 #[derive(Debug, thiserror::Error)]
@@ -37,6 +38,8 @@ pub fn tls_config(roots: RootCertStore) -> ClientConfig {
 pub fn base_client_builder(tls: ClientConfig) -> ClientBuilder {
     ClientBuilder::new()
         .tls_backend_preconfigured(tls)
+        // Firewalls often reject a request without one.
+        .user_agent(concat!("flashsale/", env!("CARGO_PKG_VERSION")))
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
@@ -51,7 +54,11 @@ pub fn external_client_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<
         (false, Some(_)) => load_system_roots().unwrap_or_else(RootCertStore::empty),
         (false, None) => RootCertStore::empty(),
     };
-    Ok(proxy.into_iter().cloned().fold(base_client_builder(tls_config(roots)), ClientBuilder::proxy))
+    Ok(builder_with_proxy(roots, proxy))
+}
+
+fn builder_with_proxy(roots: RootCertStore, proxy: Option<&Proxy>) -> ClientBuilder {
+    proxy.into_iter().cloned().fold(base_client_builder(tls_config(roots)), ClientBuilder::proxy)
 }
 
 /// Builds a client for the external services at `urls`.
@@ -64,10 +71,18 @@ pub fn external_client<'a>(
 }
 
 /// Builds a client for `url` and for any URLs found in its responses. Those URLs may use TLS even if `url`
-/// does not.
-pub fn discovery_client(url: &Uri, proxy: Option<&Proxy>) -> Result<reqwest::Client, Error> {
-    Ok(external_client_builder(url.scheme_str() == Some("https") || load_system_roots().is_some(), proxy)?
-        .build()?)
+/// does not. It trusts `ca` besides the system's roots.
+pub fn discovery_client(
+    url: &Uri,
+    ca: &[CertificateDer<'static>],
+    proxy: Option<&Proxy>,
+) -> Result<reqwest::Client, Error> {
+    let mut roots = load_system_roots().unwrap_or_else(RootCertStore::empty);
+    roots.add_parsable_certificates(ca.iter().cloned());
+    if roots.is_empty() && url.scheme_str() == Some("https") {
+        return Err(Error::NoRootCertificates);
+    }
+    Ok(builder_with_proxy(roots, proxy).build()?)
 }
 
 /// Sends `request` and reads a response body of at most `bytes_max` bytes. On failure, returns the message of

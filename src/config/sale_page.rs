@@ -166,6 +166,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
 
     Ok(Some(SalePageConfig {
         product_groups,
+        openid: config.auth.buyers.jwt().and_then(|jwt| jwt.openid.clone()),
         mails: config
             .mail
             .iter()

@@ -10,8 +10,15 @@ use super::untyped_settings::RawSettings;
 /// They matter only until the cluster exists, and the guides change them without a restart.
 const FOUNDING_KEYS: [&str; 2] = ["cluster.bootstrap", "cluster.replicas"];
 /// Paths whose content belongs to one machine, or is reloaded. Only their presence counts.
-const LOCAL_PATH_KEYS: [&str; 6] =
-    ["auth.jwt.keys", "mail.outbox", "mail.ca", "sink.*.ca", "sink.*.certificate", "sink.*.key"];
+const LOCAL_PATH_KEYS: [&str; 7] = [
+    "auth.jwt.keys",
+    "auth.jwt.ca",
+    "mail.outbox",
+    "mail.ca",
+    "sink.*.ca",
+    "sink.*.certificate",
+    "sink.*.key",
+];
 const DIRECTORY_KEYS: [&str; 3] = ["shop.messages", "shop.waiting_templates", "mail.templates"];
 
 pub(super) fn digest(settings: &RawSettings) -> SettingDigests {

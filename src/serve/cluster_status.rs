@@ -13,7 +13,7 @@ use api_model::{
 use engine::{CommandResult, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::join_all;
 use node::cluster::health::HealthReport;
-use node::cluster::health::upkeep::ClusterUpkeep;
+use node::cluster::health::upkeep::{ClusterUpkeep, Service};
 use node::replica::shard::clock::WALL_CLOCK_GAP_MAX;
 use node::replica::shard::request::ShardOp;
 use node::{
@@ -47,6 +47,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         tokio::join!(
             node.health.fetch_reports(),
             node.health.fetch_upkeep(),
+            node.health.fetch_service_errors(),
             node.cluster_view.fetch_volume_reports()
         )
     };
@@ -55,7 +56,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         (topology, doubts),
         layout,
         paused_shards,
-        (health, upkeep, volumes),
+        (health, upkeep, service_errors, volumes),
         history,
         log_times,
         obstacles,
@@ -110,6 +111,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         let rejoin = layout.as_ref().and_then(|layout| layout.healing.rejoins.get(&id));
         let rejoin = rejoin.filter(|record| record.streak > 0);
         let upkeep = upkeep.reports.get(&id);
+        let service_error = |service| service_errors.get(&id)?.get(&service).cloned();
         NodeStatus {
             id,
             http: http_address.cloned().unwrap_or_default(),
@@ -137,6 +139,8 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             evacuated: layout.as_ref().is_some_and(|layout| layout.healing.evacuated_nodes.contains(&id)),
             cannot_heal: obstacles.get(&id).cloned(),
             shared_address: health.get(&id).and_then(HealthReport::shared_address),
+            identity_provider_error: service_error(Service::IdentityProvider),
+            mail_error: service_error(Service::Mail),
             round_trips: health.get(&id).map(|report| {
                 report
                     .round_trips

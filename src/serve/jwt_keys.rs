@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use config::jwt_fetcher::JwtKeyFetcher;
 use config::outbound_http;
 use config::{BuyerAuthConfig, Config, JwtConfig, JwtKeySource};
 use gateway::BuyerAuth;
 use gateway::jwt::{JwtVerifier, KeyFile, KeyFileError, KeySet};
+use node::cluster::health::Health;
+use node::cluster::health::upkeep::Service;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-
-use super::jwt_fetcher::JwtKeyFetcher;
 
 /// Interval between reads of the key file. It is polled because not every file system supports change
 /// notifications.
@@ -55,10 +56,11 @@ impl JwtKeyWatcher {
             source = match &settings.key_source {
                 None => None,
                 Some(JwtKeySource::File(file, _)) => Some(WatchedSource::File(file.clone())),
-                Some(JwtKeySource::IdentityProvider { location, refresh_interval }) => {
+                Some(JwtKeySource::IdentityProvider { location, refresh_interval, ca }) => {
                     let fetcher = JwtKeyFetcher::new(
                         location,
                         &settings.claims_policy.issuers,
+                        ca,
                         config.outbound_http.proxy.as_ref(),
                     )?;
                     Some(WatchedSource::IdentityProvider(fetcher, *refresh_interval))
@@ -78,23 +80,26 @@ impl JwtKeyWatcher {
     }
 
     /// Runs until `stop` is cancelled.
-    pub(super) async fn run(mut self, buyer_auth: &BuyerAuth, stop: CancellationToken) {
+    pub(super) async fn run(mut self, buyer_auth: &BuyerAuth, health: &Health, stop: CancellationToken) {
         let (Some(source), BuyerAuth::Jwt(verifier)) = (self.source.take(), buyer_auth) else { return };
         match source {
             WatchedSource::File(file) => {
                 poll_key_file(file, &self.secrets, verifier, POLL_INTERVAL, stop).await
             }
             WatchedSource::IdentityProvider(mut fetcher, interval) => {
-                let fetch_loop =
-                    verifier.run_key_fetch_loop(interval, async || self.fetch(&mut fetcher, verifier).await);
+                let fetch_loop = verifier
+                    .run_key_fetch_loop(interval, async || self.fetch(&mut fetcher, verifier, health).await);
                 stop.run_until_cancelled(Box::pin(fetch_loop)).await;
             }
         }
     }
 
     /// Fetches and installs the keys, and returns whether that succeeded.
-    async fn fetch(&self, fetcher: &mut JwtKeyFetcher, verifier: &JwtVerifier) -> bool {
-        match fetcher.fetch().await {
+    async fn fetch(&self, fetcher: &mut JwtKeyFetcher, verifier: &JwtVerifier, health: &Health) -> bool {
+        let result = fetcher.fetch().await.map_err(|error| error.to_string());
+        health.set_service_error(Service::IdentityProvider, result.as_ref().err().map(String::as_str));
+
+        match result {
             Ok(None) => {}
             Ok(Some(keys)) => {
                 verifier.replace_keys(self.secrets.merge(&keys));
@@ -165,8 +170,12 @@ mod tests {
         write(UNRELATED_JWKS);
         let (mut file, keys) = KeyFile::open(&path).expect("keys");
         let key_source = Some(JwtKeySource::File(file.clone(), keys));
-        let settings =
-            JwtConfig { claims_policy: ClaimsPolicy::default(), hmac_secrets: KeySet::default(), key_source };
+        let settings = JwtConfig {
+            claims_policy: ClaimsPolicy::default(),
+            hmac_secrets: KeySet::default(),
+            key_source,
+            openid: None,
+        };
         let verifier = build_verifier(&settings);
         let is_valid = || verifier.verify(TOKEN.as_bytes(), UnixMillis(1_790_000_000_000)).is_ok();
         assert!(!is_valid());

@@ -13,7 +13,6 @@ mod founding;
 mod gateway_config;
 mod gateway_sync;
 pub mod import_process;
-mod jwt_fetcher;
 mod jwt_keys;
 mod list_endpoints;
 pub mod logging;
@@ -277,7 +276,7 @@ async fn serve(
         stop
     };
 
-    let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
+    let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), &node.health, shutdown.clone());
     let keeps_reserve = !config.storage.has_explicit_prefault_bytes;
     let memory_monitor = shutdown.run_until_cancelled(Box::pin(memory_monitor.run(
         &node,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use draw::{BeaconChain, Signature};
 use futures_util::future::BoxFuture;
-use http::header::{ACCEPT, USER_AGENT};
+use http::header::ACCEPT;
 use http::{StatusCode, Uri};
 use node::base::randomness_beacon::{BeaconRelay, RandomnessBeacon};
 use reqwest::{Client, Proxy};
@@ -45,7 +45,7 @@ impl HttpRelay {
     async fn fetch_signature(&self, round: u64) -> Result<Signature, String> {
         let client = self.client.get_or_try_init(|| self.build_client()).await?;
         let url = format!("{}{}", self.url.to_string().trim_end_matches('/'), self.chain.round_path(round));
-        let request = client.get(url).header(ACCEPT, "application/json").header(USER_AGENT, "flashsale");
+        let request = client.get(url).header(ACCEPT, "application/json");
         match outbound_http::send_with_response_limit(request, RESPONSE_BYTES_MAX).await? {
             (StatusCode::OK, body) => draw::SignedRound::from_json(&body)
                 .map(|signed_round| signed_round.signature)

@@ -1,5 +1,5 @@
-//! Tests that a node fetches its JWT keys from a mock identity provider, across key rotation and outages, and
-//! which signatures a cluster defers.
+//! Tests a cluster with a mock identity provider: its keys across rotation and outages, which signatures the cluster
+//! defers, and the buyer ids and mail of its accounts.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,6 +13,8 @@ use cluster::{ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Produ
 use http::Method;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
 use serde_json::{Value, json};
+
+use super::sign_in::{read_mail, wait_for_mail, with_sign_in_by_email};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -148,11 +150,15 @@ async fn node_starts_without_identity_provider_and_keeps_keys_during_outage() {
     let refused = reserve(&cluster, &key, &provider.claims("anna")).await;
     assert_eq!((refused.status, refused.str_field("code")), (503, "unavailable"));
     cluster.node(1).wait_for_log("cannot fetch the identity provider's keys").await;
+    let strict = cluster.run_cli(&[1], "cluster status --check --strict").await;
+    assert!(strict.status == 1 && (strict.stdout + &strict.stderr).contains("identity_provider_failing"));
 
     provider.publish(Some(&key));
     wait_until("the keys are fetched", TIMEOUT, async || key_fetch_count(&cluster, "succeeded").await > 0)
         .await;
     assert_eq!(reserve(&cluster, &key, &provider.claims("anna")).await.status, 201);
+
+    cluster.run_cli(&[1], "cluster status --check --strict").await.assert_success();
 
     let failure_count = key_fetch_count(&cluster, "failed").await;
     provider.publish(None);
@@ -200,4 +206,104 @@ async fn storage_nodes_defer_signatures_until_the_sale_has_a_queue() {
         wait_until("the node verifies first", TIMEOUT, async || status(node, &forged, "ben").await == 401)
             .await;
     }
+}
+
+async fn call_as(cluster: &Cluster, node: u64, token: String, path: &str, key: &str) -> ApiResponse {
+    let body = if path.ends_with("queue") { json!({}) } else { json!({ "quantity": 1 }) };
+    cluster
+        .api
+        .call(node, &ApiRequest::post(path).idempotency_key(key).body(body).bearer_token(token.leak()))
+        .await
+}
+
+fn verified_token(provider: &IdentityProvider, key: &JwtSigningKey, name: &str) -> String {
+    let mut claims = provider.claims(name);
+    claims["email"] = json!(format!("{name}@example.org"));
+    claims["email_verified"] = json!(true);
+    key.sign(&claims)
+}
+
+/// Starts three nodes with mail, but without sign-in by email. Node 3 knows only `rules`.
+async fn start_with_mail(provider: &IdentityProvider, rules: u16, buyer_id: &str) -> Cluster {
+    let mut cluster = prepare(provider, "1h", ClusterSettings::light_load());
+    let config = std::fs::read_to_string(cluster.config_path()).expect("a file");
+    std::fs::write(cluster.config_path(), with_sign_in_by_email(&config)).expect("file is written");
+    cluster.set_env("FLASHSALE__AUTH__EMAIL__ENABLED", "false");
+    cluster.set_env("FLASHSALE__AUTH__JWT__BUYER_ID", buyer_id);
+    cluster.node(3).set_env("FLASHSALE_INJECTED_RULES", rules);
+
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", 100)).await;
+    cluster
+}
+
+const HOLDS: &str = "/v1/products/shoe/reservations";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn turn_is_mailed_to_the_verified_address_and_a_rolling_restart_gives_no_second_limit() {
+    let (provider, key) = (IdentityProvider::start().await, JwtSigningKey::generate("key"));
+    provider.publish(Some(&key));
+    let token = |name| verified_token(&provider, &key, name);
+    let mut cluster = start_with_mail(&provider, engine::MAX_STATE_MACHINE_VERSION, "sub").await;
+
+    let queue = ApiRequest::new(Method::PUT, "/v1/groups/shoe/access").with_admin_token();
+    assert!(cluster.api.call(1, &queue.body(json!({ "mode": "queue", "max_active": 5 }))).await.is_success());
+    let join = "/v1/groups/shoe/queue";
+    assert_eq!(call_as(&cluster, 2, token("anna"), join, "k").await.status, 200);
+    let mail = wait_for_mail(&cluster, &["To: anna@example.org", "your turn"]).await;
+    assert!(mail.contains("use your shop account") && !mail.contains("#token="), "{mail}");
+
+    let sign_in = ApiRequest::post("/v1/sign-in").body(json!({ "email": "anna@example.org" }));
+    for node in NODE_IDS {
+        cluster.stop(node).await;
+        cluster.node(node).set_env("FLASHSALE__AUTH__EMAIL__ENABLED", "true");
+        cluster.node(node).set_env("FLASHSALE__AUTH__JWT__BUYER_ID", "email");
+        cluster.start_and_wait(&[node]).await;
+
+        if node == 1 {
+            assert_eq!(call_as(&cluster, 1, token("anna"), HOLDS, "k").await.str_field("buyer_id"), "anna");
+            assert_eq!(call_as(&cluster, 1, token("ben"), join, "k").await.status, 200);
+            assert_eq!(call_as(&cluster, 2, token("ben"), join, "other").await.status, 200);
+            let refused = cluster.api.client.send(1, &sign_in).await.expect("a response");
+            assert!(refused.status == 503 && refused.str_field("detail").contains("buyer_id"), "{refused:?}");
+        }
+    }
+    let access = cluster.api.call(1, &ApiRequest::get("/v1/groups/shoe/access").with_admin_token()).await;
+    assert_eq!(access.body["queue"]["admitted_total"], 2);
+
+    let started = cluster.api.call(1, &sign_in).await;
+    let id = started.str_field("sign_in_id");
+    let [code, _] = read_mail(&cluster, id).await;
+    let verify = ApiRequest::post("/v1/sign-in/verify").body(json!({ "sign_in_id": id, "code": code }));
+    let mailed_token = cluster.api.call(1, &verify).await.str_field("token").to_owned();
+    assert_eq!(call_as(&cluster, 1, mailed_token, join, "k").await.str_field("reason"), "other_buyer_id");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn addresses_become_ids_only_with_the_rules_that_all_nodes_have() {
+    let (provider, key) = (IdentityProvider::start().await, JwtSigningKey::generate("key"));
+    provider.publish(Some(&key));
+    let token = |name| verified_token(&provider, &key, name);
+    let rules = engine::Feature::AccountLinks.version();
+    let mut cluster = start_with_mail(&provider, rules - 1, "email").await;
+
+    let hold = call_as(&cluster, 1, token("anna"), HOLDS, "k").await;
+    assert_eq!(hold.str_field("buyer_id"), "anna");
+
+    cluster.stop(3).await;
+    cluster.node(3).set_env("FLASHSALE_INJECTED_RULES", rules);
+    cluster.start_and_wait(&[3]).await;
+    let sum = u64::from(rules * cluster.shard_count());
+    wait_until("the rules are active", TIMEOUT, async || {
+        cluster.api.metric_sum(1, "flashsale_rules", "").await == Some(sum)
+    })
+    .await;
+
+    assert_eq!(call_as(&cluster, 1, token("anna"), HOLDS, "other").await.str_field("code"), "limit_reached");
+    assert_eq!(
+        call_as(&cluster, 1, token("ben"), HOLDS, "k").await.str_field("buyer_id"),
+        "email:ben@example.org"
+    );
+    let read = ApiRequest::get(format!("/v1/reservations/{}", hold.str_field("id")));
+    assert_eq!(cluster.api.call(1, &read.bearer_token(token("anna").leak())).await.status, 200);
 }

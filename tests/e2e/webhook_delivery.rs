@@ -79,6 +79,7 @@ async fn receive_webhook(
     if !state.is_up || state.accepts_until_down == Some(0) {
         return StatusCode::SERVICE_UNAVAILABLE;
     }
+    assert!(headers["user-agent"].as_bytes().starts_with(b"flashsale/"));
     let id = headers["webhook-id"].to_str().expect("text").to_owned();
     if let Some(bytes_max) = state.body_bytes_max {
         state.bodies_by_id.entry(id.clone()).or_default().insert(text.clone());

@@ -314,6 +314,14 @@ test("the page states and keeps the limit of a variant, an article or the sale",
         await cluster.call("PATCH", `/v1/products/merch.${size}`, { max_per_buyer: 1 });
     await button(page, "Check out").click();
     await expect(page.getByRole("alert")).toContainText("counts all options of this item together");
+
+    // The error was about another basket.
+    await button(page, /^Remove.*S$/).click();
+    await expect(page.getByRole("alert")).toBeHidden();
+    await cluster.call("PATCH", "/v1/products/merch.M", { stock: 0 });
+    await expect(page.getByText("To check out, remove what is no longer available")).toBeVisible();
+    await expect(button(page, "Check out")).toBeHidden();
+
     await cluster.call("PATCH", "/v1/groups/merch", { language: "de" });
     await expect(page.getByText("Höchstens 1 pro Person, alle Varianten zusammen")).toBeVisible();
 });

@@ -208,3 +208,21 @@ test("an entrant sees that a draw closes later, and can browse", async ({ page, 
     await expect(page.getByText("Your entry is for Print, A2.")).toBeVisible();
     await inspect(page, "draw-postponed");
 });
+
+test("another country clears the state, also in an address that was saved", async ({ page, cluster }) => {
+    await cluster.product("mug");
+    await page.goto(`${cluster.url}/shop/mug`);
+    await button(page, "Buy now").click();
+    await fillAddress(page);
+    await page.getByLabel("Country or region").selectOption("United States");
+    await page.getByLabel("State").fill("NY");
+    await button(page, "Continue to payment").click();
+    await reach(page, "Payment");
+
+    await button(page, "Change contact details").click();
+    await page.getByLabel("Country or region").selectOption("Austria");
+    await button(page, "Continue to payment").click();
+    await reach(page, "Payment");
+    const [{ metadata }] = await listAll(cluster, "reservations", "mug");
+    expect([metadata.country, metadata.state]).toEqual(["AT", undefined]);
+});

@@ -51,3 +51,18 @@ test("a checkout survives the loss of its node and of the leader, with one charg
         await cluster.stop();
     }
 });
+
+test("a lost quorum is called an interruption, and not a crowd", async ({ page }) => {
+    const cluster = await Cluster.up();
+    try {
+        await cluster.product("boots");
+        await page.goto(`${cluster.url}/shop/boots`);
+        await button(page, "Buy now").click();
+        await fillAddress(page);
+
+        for (const node of [2, 3]) cluster.kill(node);
+        await expect(page.getByText("The sale is interrupted. Your progress is saved.")).toBeVisible();
+    } finally {
+        await cluster.stop();
+    }
+});

@@ -25,6 +25,7 @@ impl Shard {
         self.expire_refund_rechecks();
         self.purge_expired_records();
         self.purge_sign_ins();
+        self.purge_account_links();
 
         // Each proposal adds to the limit, so that expiry keeps up with any rate of new holds.
         let timers_max = self.paced(DUE_TIMERS_MAX + batch.proposals.len());

@@ -74,6 +74,7 @@ impl Shard {
             self.pending_payment_tasks.refund_poll_expiries().next(),
             self.access.next_purge_time(),
             self.sign_ins.first_to_expire().map(|(expires_at, _)| expires_at),
+            self.accounts.first_to_end().map(|(time, _)| time),
         ]
         .into_iter()
         .flatten()

@@ -96,7 +96,9 @@ impl<'a> AttemptCheck<'a> {
         let may_be_admitted = product.tracking.has_access_lists
             && !matches!(result, Err(Refusal::NotAdmitted(_)))
             && self.shard.access_mode_of(slot) != AccessModeKind::Open;
-        let depends_on_buyer = product.lane.is_some() || may_be_admitted;
+        let depends_on_buyer = product.lane.is_some()
+            || may_be_admitted
+            || (result.is_ok() && self.shard.has_linked_accounts(slot));
         // A conflict can depend on the ids.
         if !depends_on_buyer && !matches!(result, Err(Refusal::Conflict(_))) {
             let ReservationAttempt { reserve, has_payment_params, expected_amount } = attempt;

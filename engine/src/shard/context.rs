@@ -283,6 +283,7 @@ fn result_kind(success: &CommandSuccess) -> ResultKind {
         | CommandSuccess::CodeChange(_)
         | CommandSuccess::Gate(_)
         | CommandSuccess::GatePlace(_)
+        | CommandSuccess::Account(_)
         | CommandSuccess::Entry(_) => ResultKind::StoredInFull,
         CommandSuccess::Reserved(_) => ResultKind::Reserved,
         CommandSuccess::Ordered(_) => ResultKind::Ordered,

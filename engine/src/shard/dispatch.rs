@@ -10,8 +10,8 @@ use super::commands::{
 use super::context::{ApplyContext, HandlerResult};
 use super::shared::refund;
 use super::{
-    access, access_codes, cancellation, operators, quotas, recovery, reports, sale_settings, sign_in,
-    storefront,
+    access, access_codes, accounts, cancellation, operators, quotas, recovery, reports, sale_settings,
+    sign_in, storefront,
 };
 use crate::types::OrderId;
 use crate::types::command::{Command, StatusChange};
@@ -75,6 +75,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResul
         Command::CreateSale(command) => create_sale::run(ctx, command),
         Command::RequestWithdrawal(order, buyer) => request_withdrawal::run(ctx, *order, buyer.as_ref()),
         Command::SignIn(command) => sign_in::run(ctx, command),
+        Command::LinkAccount(account) => accounts::link(ctx, account),
         Command::SetQuota(command) => quotas::set(ctx, command),
         Command::Code(command) => access_codes::run(ctx, command),
         Command::EditOrder(order, patch) => edit_order::run(ctx, *order, patch),

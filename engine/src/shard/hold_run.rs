@@ -179,10 +179,13 @@ fn find_slot(shard: &Shard, id: &ProductId) -> Option<StorageSlot> {
 }
 
 /// Returns whether one new buyer's success says that another would succeed. It does not if the result depends on the
-/// buyer's home lane, on their admission, or on the charges for their address.
+/// buyer's home lane, on their admission, on their account, or on the charges for their address.
 fn treats_buyers_alike(shard: &Shard, slot: StorageSlot) -> bool {
     let product = shard.products.at(slot);
-    product.lane.is_none() && !product.tracking.has_access_lists && shard.rates_of(slot).is_none()
+    product.lane.is_none()
+        && !product.tracking.has_access_lists
+        && shard.rates_of(slot).is_none()
+        && !shard.has_linked_accounts(slot)
 }
 
 /// Stores the buyer, the hold, its timer and its key. This must build the same records and digests as

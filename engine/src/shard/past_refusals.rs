@@ -212,6 +212,8 @@ impl Command {
             | Command::SetOrderNote(..)
             | Command::ClearOrder(..)
             | Command::ResendConfirmation(_)
+            // A link only refuses.
+            | Command::LinkAccount(_)
             // These change only the stock of products with lanes.
             | Command::SendUnits(_)
             | Command::ReceiveUnits(_)

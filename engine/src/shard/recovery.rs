@@ -142,6 +142,9 @@ impl Shard {
         let mut buyers = Vec::from_iter(self.buyers.snapshot().iter().cloned());
         buyers.extend(self.access.snapshot().entries.iter().map(|entry| entry.buyer.clone()));
         buyers.extend(self.sign_ins.snapshot().iter().map(|sign_in| sign_in.request.buyer.clone()));
+        for link in self.accounts.snapshot().iter() {
+            buyers.extend([link.account.subject.clone(), link.account.email.clone()]);
+        }
         buyers
     }
 

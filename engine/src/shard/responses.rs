@@ -32,6 +32,7 @@ impl Shard {
             }
             CommandSuccess::Sale(view) => ShardResponse::Sale(view.clone()),
             CommandSuccess::SignIn(outcome) => ShardResponse::SignIn(outcome.clone()),
+            CommandSuccess::Account(link) => ShardResponse::Account(link.clone()),
             CommandSuccess::Quota(view) => ShardResponse::Quotas(vec![(**view).clone()]),
             CommandSuccess::CodeChange(change) => ShardResponse::CodeChange(change.clone()),
             CommandSuccess::Access(view) => ShardResponse::Access(view.clone()),
@@ -162,6 +163,7 @@ impl Shard {
             Query::KnownBuyers(buyers) => Some(ShardResponse::Buyers(
                 buyers.iter().filter(|buyer| self.knows_buyer(buyer)).cloned().collect(),
             )),
+            Query::Account(account) => Some(ShardResponse::Account(Box::new(self.resolve_account(account)?))),
             Query::Gates => Some(ShardResponse::Gates(self.gate_views())),
             Query::Gate(name) => self.gate_with_passes(name),
             Query::GatePlace(name, visitor) => self.gate_place(name, visitor).map(ShardResponse::GatePlace),

@@ -171,6 +171,13 @@ impl StateSnapshot {
             .chain((storefront.revision > 0).then_some(SnapshotSection::Storefront(storefront)))
             .chain(image_parts.into_iter().map(SnapshotSection::ImagePart))
             .chain(split_rows(self.staff_tokens.all().to_vec(), 128).map(SnapshotSection::StaffTokens))
+            .chain(record_sections(
+                self.account_links,
+                16,
+                &ranks,
+                SnapshotSection::AccountLinks,
+                |_, link| link.clone(),
+            ))
             .chain(iter::once(footer))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_CAPACITY_BYTES))
     }

@@ -31,6 +31,7 @@ use crate::state::products::reports::{Demand, Report};
 use crate::state::products::stock_lane::Lane;
 use crate::types::access::AccessListId;
 use crate::types::access_code::CodeSetView;
+use crate::types::account::AccountLink;
 use crate::types::archive::ArchiveFile;
 use crate::types::command::{CasRegister, RestockOptions};
 use crate::types::operator::{Activity, Revocation, StaffToken};
@@ -100,6 +101,7 @@ pub(super) enum SnapshotSection {
     Storefront(Arc<StorefrontView>),
     ImagePart(ImagePart),
     StaffTokens(Vec<StaffToken>),
+    AccountLinks(Vec<AccountLink>),
 }
 
 /// The shard's scalar fields.
@@ -281,6 +283,7 @@ impl SnapshotSection {
             SnapshotSection::Storefront(_) => 3500,
             SnapshotSection::ImagePart(_) => 3600,
             SnapshotSection::StaffTokens(_) => 3700,
+            SnapshotSection::AccountLinks(_) => 3800,
             SnapshotSection::Footer(_) => u16::MAX,
         }
     }

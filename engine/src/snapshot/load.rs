@@ -137,6 +137,13 @@ impl SnapshotLoader {
                     rows.into_iter().any(|row| self.shard.sign_ins.put(row, &mut self.shard.digest));
                 if has_duplicate { Err(Error::DuplicateId) } else { Ok(()) }
             }
+            SnapshotSection::AccountLinks(rows) => {
+                let hash_key = self.shard.hash_key.unwrap_or_default();
+                let has_duplicate = rows
+                    .into_iter()
+                    .any(|row| self.shard.accounts.put(&hash_key, row, &mut self.shard.digest));
+                if has_duplicate { Err(Error::DuplicateId) } else { Ok(()) }
+            }
             SnapshotSection::SignInRevocation(time) => {
                 self.shard.sign_ins.revoke_until(time, &mut self.shard.digest);
                 Ok(())

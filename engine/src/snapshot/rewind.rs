@@ -180,6 +180,7 @@ impl Rewind {
             // Buyers' tokens carry the wrong times and cannot be changed, so `rewound_from` gives them a new key.
             S::SignIns(sign_ins) => sign_ins.clear(),
             S::SignInRevocation(time) => self.correct(time),
+            S::AccountLinks(links) => self.correct_all(links.iter_mut().map(|link| &mut link.kept_until)),
             // These have no log time, or record what was sent or shown.
             S::Activity(_)
             | S::ArchiveFiles(_)

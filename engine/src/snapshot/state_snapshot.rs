@@ -8,6 +8,7 @@ use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::shard::{Shard, scalar_fields_digest};
 use crate::state::access::access_codes::CodesSnapshot;
 use crate::state::access::access_store::AccessSnapshot;
+use crate::state::buyers::accounts::link_digest;
 use crate::state::buyers::buyer_erasures::Tombstones;
 use crate::state::buyers::sign_ins::{self, SignIn};
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind, digest_of_result};
@@ -27,6 +28,7 @@ use crate::state::products::reports::Report;
 use crate::state::products::sales::Sale;
 use crate::state::reservation::Reservation;
 use crate::state::state_hash::{self, DigestSum};
+use crate::types::account::AccountLink;
 use crate::types::command::CasRegister;
 use crate::types::operator::Activity;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
@@ -64,6 +66,7 @@ pub struct StateSnapshot {
     pub(super) sales: SlabSnapshot<Sale>,
     pub(super) quotas: SlabSnapshot<Quota>,
     pub(super) codes: CodesSnapshot,
+    pub(super) account_links: SlabSnapshot<AccountLink>,
     pub(super) sign_ins: SlabSnapshot<SignIn>,
     pub(super) sign_ins_revoked_until: UnixMillis,
     pub(super) activity: SlabSnapshot<Activity>,
@@ -103,6 +106,7 @@ impl Shard {
             sales: self.sales.snapshot(),
             quotas: self.quotas.snapshot(),
             codes: self.codes.snapshot(),
+            account_links: self.accounts.snapshot(),
             sign_ins: self.sign_ins.snapshot(),
             sign_ins_revoked_until: self.sign_ins.revoked_until(),
             activity: self.activity.snapshot(),
@@ -132,6 +136,7 @@ impl StateSnapshot {
             outbox: Outbox::default(),
             access: AccessSnapshot::default(),
             codes: CodesSnapshot::default(),
+            account_links: SlabSnapshot::default(),
             sign_ins: SlabSnapshot::default(),
             activity: SlabSnapshot::default(),
             reports: SlabSnapshot::default(),
@@ -188,6 +193,9 @@ impl StateSnapshot {
         }
         digest.add(self.codes.digest());
 
+        for link in self.account_links.iter() {
+            digest.add(link_digest(link));
+        }
         for sign_in in self.sign_ins.iter() {
             digest.add(sign_in.digest());
         }

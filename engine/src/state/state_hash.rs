@@ -50,6 +50,7 @@ pub(crate) enum DigestKind {
     Storefront,
     ImagePart,
     StaffToken,
+    AccountLink,
 }
 
 /// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the

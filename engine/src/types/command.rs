@@ -138,6 +138,8 @@ pub enum Command {
     /// Ends a reason not to ship an order.
     ClearOrder(OrderId, ClearableReason),
     ExchangeUnits(Box<ExchangeUnits>),
+    /// Fixes the buyer id of an account in a sale, or renews its link.
+    LinkAccount(Box<super::account::Account>),
 }
 
 // Every attempt is copied as a command, so a larger variant must be boxed.

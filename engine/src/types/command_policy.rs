@@ -200,6 +200,7 @@ impl Command {
             Command::ResendConfirmation(_) => Feature::ResentConfirmations.version(),
             Command::ClearOrder(..) => Feature::Clearances.version(),
             Command::ExchangeUnits(_) => Feature::Exchanges.version(),
+            Command::LinkAccount(_) => Feature::AccountLinks.version(),
             Command::RecordLoss(_) => Feature::LossNotices.version(),
             Command::AbandonRefund(..) => Feature::UnknownRefunds.version(),
             Command::InitShard(_)
@@ -315,6 +316,7 @@ impl Command {
             | Command::RecordActivity(_)
             | Command::Revoke(..)
             | Command::CreateToken(_)
+            | Command::LinkAccount(_)
             | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..default_policy },
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
@@ -471,6 +473,7 @@ impl Command {
             | Command::ClearOrder(..)
             | Command::ExchangeUnits(_)
             | Command::AbandonRefund(..)
+            | Command::LinkAccount(_)
             | Command::EraseBuyer(_) => {}
         }
 

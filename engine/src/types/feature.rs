@@ -215,6 +215,8 @@ features! {
         /// A product keeps its former names and a tax its country, and a report has the totals that finance books.
         PurchaseFacts,
         Exchanges,
+        /// A sale remembers the buyer id and the verified address of an account at the identity provider.
+        AccountLinks,
     }
 }
 

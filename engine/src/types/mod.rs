@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod access_code;
+pub mod account;
 pub mod archive;
 pub mod batch;
 pub mod cancellation;

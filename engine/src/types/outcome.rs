@@ -88,6 +88,7 @@ pub enum CommandSuccess {
     CodeChange(Box<CodeChange>),
     Gate(Box<GateView>),
     GatePlace(Box<GatePlace>),
+    Account(Box<super::account::AccountLink>),
 }
 
 /// The known result of a command or query: it either succeeded or was refused.

@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 
 use super::access::{AccessListName, AccessView, EntryCursor, EntryView, ListedEntry};
 use super::access_code::{CodeChange, CodeHash, CodeSetView, CodeView};
+use super::account::{Account, AccountLink};
 use super::cancellation::{AttentionReason, CancellationView};
 use super::command::CasRegister;
 use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
@@ -115,6 +116,8 @@ pub enum Query {
     SaleTitles(Option<GroupId>),
     /// The response is empty if a result is recorded for the key.
     UsedKey(Box<ScopedIdempotencyKey>),
+    /// The account's link, or the one that it would get now.
+    Account(Box<Account>),
 }
 
 impl Query {
@@ -154,6 +157,7 @@ impl Query {
             Query::ShopId => Feature::ShopIds.version(),
             Query::SaleTitles(_) => Feature::WholeSales.version(),
             Query::UsedKey(_) => Feature::UsedKeys.version(),
+            Query::Account(_) => Feature::AccountLinks.version(),
         }
     }
 }
@@ -209,4 +213,5 @@ pub enum ShardResponse {
     OrderNote(Option<OrderNote>),
     ShopId(ShopId),
     SaleTitles(Vec<(GroupId, ProductName)>),
+    Account(Box<AccountLink>),
 }

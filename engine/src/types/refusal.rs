@@ -241,6 +241,8 @@ pub enum ConflictingStatus {
     /// An edit would add units at a price that is below the product's.
     PriceRaised,
     Exchange(super::exchange::ExchangeConflict),
+    /// The person takes part in the sale under their other buyer id.
+    OtherBuyerId,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].

@@ -260,6 +260,10 @@ pub struct NodeStatus {
     pub cannot_heal: Option<String>,
     /// What the node has seen, if nearly all its recent buyers share a few addresses. It quotes a request's header.
     pub shared_address: Option<String>,
+    /// Why the node's last fetch of the identity provider's keys failed, if it did.
+    pub identity_provider_error: Option<String>,
+    /// Why the mail server takes no mail from the node, if it does not.
+    pub mail_error: Option<String>,
     /// The round trip to each node that this node is connected to. Null if the node did not report them.
     pub round_trips: Option<Vec<RoundTrip>>,
     /// Whether the node runs without a usable data directory, and has applied to rejoin. It is not `reachable` meanwhile.

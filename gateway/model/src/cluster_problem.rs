@@ -117,6 +117,10 @@ pub enum ClusterProblemCode {
     OpenBuyers,
     /// Nearly all of a node's recent buyers share a few addresses.
     SharedAddress,
+    /// A node cannot fetch the identity provider's keys.
+    IdentityProviderFailing,
+    /// A node cannot send mail.
+    MailFailing,
     /// A shard has one replica.
     NoFailover,
     /// A node with the role `gateway` holds replicas.
@@ -153,6 +157,8 @@ crate::api_enum!(ClusterProblemCode {
     CaExpires => "ca_expires",
     OpenBuyers => "open_buyers",
     SharedAddress => "shared_address",
+    IdentityProviderFailing => "identity_provider_failing",
+    MailFailing => "mail_failing",
     NoFailover => "no_failover",
     GatewayHoldsReplicas => "gateway_holds_replicas",
     ZoneMajority => "zone_majority",
@@ -185,6 +191,8 @@ impl ClusterProblemCode {
             Self::CaExpires => "docs/operate/credentials.md#rotate-the-ca",
             Self::OpenBuyers => "docs/integrate/identity.md",
             Self::SharedAddress => "docs/operate/edge.md#shared-addresses",
+            Self::IdentityProviderFailing => "docs/operate/alerts.md#identity-provider-keys-unavailable",
+            Self::MailFailing => "docs/operate/alerts.md#mail-failing",
             Self::NoFailover => "docs/operate/scaling.md#from-one-node-to-three",
             Self::GatewayHoldsReplicas => "docs/operate/scaling.md#rebalance",
             Self::ZoneMajority => "docs/operate/scaling.md#zones",

@@ -35,13 +35,15 @@ pub(super) fn join_operation(
         .error_codes(&errors)
 }
 
-pub(super) fn shard_of_list(context: &HandlerContext, list: &AccessListName) -> ShardId {
+pub(super) fn product_or_group_of(list: &AccessListName) -> ProductId {
     match list {
-        AccessListName::Queue(group) | AccessListName::Draw(group) => {
-            context.shard_of(&ProductId::from(group))
-        }
-        AccessListName::Waitlist(product) => context.shard_of(product),
+        AccessListName::Queue(group) | AccessListName::Draw(group) => ProductId::from(group),
+        AccessListName::Waitlist(product) => product.clone(),
     }
+}
+
+pub(super) fn shard_of_list(context: &HandlerContext, list: &AccessListName) -> ShardId {
+    context.shard_of(&product_or_group_of(list))
 }
 
 /// A request to join that has passed the same rate limits and load checks as a reservation request.
@@ -90,7 +92,7 @@ impl<'c> AcceptedJoinRequest<'c> {
 async fn submit_join(
     context: &HandlerContext,
     admission: &AdmittedBuyerRequest<'_>,
-    buyer: BuyerId,
+    mut buyer: BuyerId,
     request: JoinRequest,
     headers: &HeaderMap,
     deadline: Instant,
@@ -107,8 +109,11 @@ async fn submit_join(
         JoinRequest::Draw { product, .. } => product.group(),
         _ => &*challenged_product_or_group,
     };
-    let key =
-        IdempotencyKey::scoped_from_optional_header(headers, &buyer, format_args!("join {route} {target}"))?;
+    let scoped_key = |buyer: &BuyerId| {
+        IdempotencyKey::scoped_from_optional_header(headers, buyer, format_args!("join {route} {target}"))
+    };
+    let mut key = scoped_key(&buyer)?;
+    let account = context.account_to_take_part(headers, &challenged_product_or_group)?;
 
     if context.challenge_enforcer.is_required(&challenged_product_or_group, admission.suspicion_level) {
         // A buyer who is already in the queue and reloads the page need not solve another anti-bot challenge.
@@ -143,10 +148,20 @@ async fn submit_join(
     }
 
     let is_queue = matches!(request, JoinRequest::Queue(_));
+    let explain = |problem| if is_queue { explain_group_not_found(problem) } else { problem };
+    // The link comes first, because a join can admit the buyer at once, and its mail needs the address.
+    if let Some(account) = account {
+        let link = async {
+            let known = context.read_link_nearby(&account, deadline).await;
+            context.link_account(account, known, deadline).await
+        };
+        buyer = Box::pin(link).await.map_err(explain)?;
+        key = scoped_key(&buyer)?;
+    }
+
     let _permit = context.limiter.acquire_shard_permit(shard, || shard_client.queue_delay(shard))?;
     let command = Command::Access(Box::new(AccessCommand::Join(buyer, request)));
-    let result = context.submit(shard, command, key, deadline).await;
-    let output = if is_queue { result.map_err(explain_group_not_found) } else { result }?;
+    let output = context.submit(shard, command, key, deadline).await.map_err(explain)?;
     Ok((responses::expect_access_entry(output.response)?, output.replayed))
 }
 
@@ -155,7 +170,10 @@ pub(super) async fn remove_own_entry(
     list: AccessListName,
     api_request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (context, buyer) = api_request.authorize_buyer()?;
+    let (context, mut buyer) = api_request.authorize_buyer()?;
+    if let Some(account) = context.account(&api_request.headers, &product_or_group_of(&list)) {
+        buyer = context.read_buyer(&account, api_request.deadline).await.map_err(explain_entry_not_found)?;
+    }
     remove_entry(&context, list, buyer.clone(), &buyer, api_request).await
 }
 

@@ -14,7 +14,7 @@ use engine::{
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::entries;
-use super::mode_body::{name_buyers, to_mode};
+use super::mode_body::{name_buyers, refuse_addresses, to_mode};
 use crate::groups::changes::{explain_group_not_found, submit_group_command};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::{CommandOutput, HandlerContext};
@@ -125,6 +125,7 @@ async fn admit_buyers(PathId(group): PathId<GroupId>, mut request: ApiRequest) -
     let body = request.parse_body::<AdmissionBody>().await?;
     let buyers = name_buyers(&body.buyer_ids, &request.unchecked_context().authenticator)?;
     let context = request.authorize()?;
+    refuse_addresses(&body.buyer_ids, body.force, &context.authenticator)?;
     let buyers = context.resolve_buyers(buyers, request.deadline).await?;
     submit_access_command(
         &group,

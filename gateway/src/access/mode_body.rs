@@ -78,7 +78,7 @@ fn applies_to(field: &str, mode: AccessModeKind) -> bool {
 
 /// Parses the field `buyer_ids`.
 pub(super) fn name_buyers(ids: &[String], authenticator: &Authenticator) -> Result<Vec<NamedBuyer>, Problem> {
-    let has_only_addresses = authenticator.email_sign_in().is_some_and(|config| !config.has_other_issuer);
+    let has_only_addresses = authenticator.has_email_ids();
     let parse = |(index, id): (usize, &String)| {
         let invalid = |expected| Problem::invalid_field(&format!("buyer_ids[{index}]"), expected);
         match authenticator.named_buyer(id) {
@@ -89,6 +89,22 @@ pub(super) fn name_buyers(ids: &[String], authenticator: &Authenticator) -> Resu
         }
     };
     ids.iter().enumerate().map(parse).collect()
+}
+
+/// Refuses addresses that are no buyer's id, because a command for them would succeed without any effect.
+pub(super) fn refuse_addresses(
+    ids: &[String],
+    force: bool,
+    authenticator: &Authenticator,
+) -> Result<(), Problem> {
+    let address = ids.iter().position(|id| id.contains('@'));
+    match address.filter(|_| authenticator.has_provider_ids() && !force) {
+        Some(index) => Err(Problem::invalid_request(format!(
+            "`buyer_ids[{index}]` looks like an email address, but buyers are known by the identity provider's `sub`; \
+             list those ids, set `auth.jwt.buyer_id` = \"email\", or use `force` (--force) if the ids are addresses"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Whom an operator has named in an exclusion.
@@ -107,6 +123,8 @@ impl Exclusion {
         let ids = body.buyer_ids.unwrap_or_default();
         let domains = body.domains.unwrap_or_default();
         ExclusionBody::check_field("buyer_ids", !ids.is_empty() || !domains.is_empty())?;
+
+        refuse_addresses(&ids, body.force, authenticator)?;
 
         let addresses = ids.iter().filter(|id| id.contains('@') && !id.starts_with(BuyerId::EMAIL_PREFIX));
         let other_spellings = addresses.flat_map(|address| {

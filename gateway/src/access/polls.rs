@@ -9,7 +9,7 @@ use axum::http::request::Parts;
 use engine::access::{AccessListName, EntryView};
 use engine::{BuyerId, GroupId, ProductId, Query, Refusal, ShardId, ShardResponse};
 
-use super::entries::{explain_entry_not_found, shard_of_list};
+use super::entries::{explain_entry_not_found, product_or_group_of, shard_of_list};
 use crate::cluster::assets::is_sale_page_asset;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::{HandlerContext, with_deadline};
@@ -54,13 +54,44 @@ pub(super) async fn read_access_entry(
     let buyer = authorize_poll(context, &request)?;
     context.limiter.poll_limits.admit(&buyer)?;
     let shard = shard_of_list(context, &access_list);
-    let response = query_replica_or_leader(
-        context,
-        shard,
-        Query::Entry(access_list, buyer),
-        request.client_ip,
-        request.deadline,
-    )
+    let ApiRequest { headers, client_ip, deadline, .. } = request;
+    let query = Query::Entry(access_list.clone(), buyer.clone());
+    let local_refusal = match with_deadline(deadline, context.backend.access.local_query(shard, query)).await
+    {
+        Some(Some(Ok(response))) => return responses::expect_access_entry(response),
+        other => other.flatten().and_then(Result::err),
+    };
+
+    // Boxed, so that these rare cases do not enlarge the future of other polls.
+    let response = Box::pin(async {
+        let link = match context.account(&headers, &product_or_group_of(&access_list)) {
+            Some(account) => context.read_link_nearby(&account, deadline).await,
+            None => None,
+        };
+        match link.map(|link| link.account.buyer().clone()).filter(|linked| *linked != buyer) {
+            Some(linked) => {
+                query_replica_or_leader(
+                    context,
+                    shard,
+                    Query::Entry(access_list, linked),
+                    client_ip,
+                    deadline,
+                )
+                .await
+            }
+            None => {
+                query_leader(
+                    context,
+                    shard,
+                    Query::Entry(access_list, buyer),
+                    client_ip,
+                    deadline,
+                    local_refusal,
+                )
+                .await
+            }
+        }
+    })
     .await;
     responses::expect_access_entry(response.map_err(explain_entry_not_found)?)
 }

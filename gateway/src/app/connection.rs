@@ -231,7 +231,7 @@ impl Connection {
         let idle_timeout = async {
             tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
             if self.has_received_request.load(Ordering::Relaxed) {
-                connection_state.wait_for_period_without_requests(config.idle_timeout).await;
+                connection_state.wait_until_idle(config.idle_timeout).await;
             }
             self.record_request_timeout();
         };

@@ -1,6 +1,7 @@
 //! What the handlers of all resources share: their context and request, the route table, responses and streams.
 
 pub(crate) mod access_code;
+pub(crate) mod accounts;
 pub(crate) mod api_request;
 pub(crate) mod bot_challenge;
 pub(crate) mod context;

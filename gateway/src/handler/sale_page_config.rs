@@ -26,6 +26,7 @@ pub struct SalePageConfig {
     pub is_test_mode: bool,
     /// The CAPTCHA that suspected bots must solve. If `None`, they solve a proof of work instead.
     pub captcha: Option<CaptchaWidget>,
+    pub openid: Option<OpenIdClient>,
     /// The kinds of mail that are sent.
     pub mails: Vec<&'static str>,
     /// The language of sales that set none. `None` is English.
@@ -34,6 +35,13 @@ pub struct SalePageConfig {
     pub messages: BTreeMap<Language, Messages>,
     /// What only the waiting page of gates uses.
     pub waiting: WaitingPageOptions,
+}
+
+/// The identity provider at which the page signs buyers in, by OpenID Connect.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct OpenIdClient {
+    pub issuer: String,
+    pub client_id: String,
 }
 
 /// Texts by key.
@@ -139,6 +147,9 @@ const STRIPE_SOURCES: CspSources = &[
     ("frame-src", STRIPE_LINK_HOSTS),
     ("connect-src", STRIPE_LINK_HOSTS),
 ];
+/// Only the discovery document knows the provider's endpoints, which are often on other hosts than the issuer.
+const OPENID_SOURCES: CspSources = &[("connect-src", &["https:"])];
+const LOCAL_OPENID_SOURCES: CspSources = &[("connect-src", &["http://localhost:*", "http://127.0.0.1:*"])];
 const STRIPE_LINK_HOSTS: &[&str] = &["https://link.com", "https://*.link.com"];
 const TURNSTILE_HOSTS: &[&str] = &["https://challenges.cloudflare.com"];
 const HCAPTCHA_HOSTS: &[&str] = &["https://hcaptcha.com", "https://*.hcaptcha.com"];
@@ -176,7 +187,11 @@ impl SalePageConfig {
     pub(crate) fn content_security_policy(&self) -> ContentSecurityPolicy {
         let payment_sources = (self.payment_form == Some(PaymentFormKind::Stripe)).then_some(STRIPE_SOURCES);
         let captcha_sources = self.captcha.as_ref().map(|widget| widget.service.csp_sources());
-        let sources = payment_sources.into_iter().chain(captcha_sources).flatten();
+        let openid_sources = self.openid.as_ref().map(|client| match client.issuer.starts_with("https:") {
+            true => OPENID_SOURCES,
+            false => LOCAL_OPENID_SOURCES,
+        });
+        let sources = payment_sources.into_iter().chain(captcha_sources).chain(openid_sources).flatten();
         sources.fold(ContentSecurityPolicy::default().allow_remote_images(), |csp, (directive, hosts)| {
             csp.allow(directive, hosts)
         })

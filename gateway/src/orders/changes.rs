@@ -13,6 +13,7 @@ use engine::view::OrderView;
 use engine::{Command, Country, EmailAddress, Metadata, MetadataPatch, OrderId, Query, ShardResponse};
 
 use crate::backend_api::ids;
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch, post};
@@ -243,7 +244,7 @@ async fn clear_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Re
 
 async fn cancel_order(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let (context, requester) = BuyerOrShop::authorize(&request)?;
+    let (context, requester) = BuyerOrShop::authorize(&request, Owned::Order(order)).await?;
     let shard = context.check_shard_exists(order.shard())?;
     let _admission =
         AdmittedBuyerRequest::admit(&context, shard, requester.direct_buyer(), request.client_ip)?;

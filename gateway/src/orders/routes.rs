@@ -12,6 +12,7 @@ use engine::{Command, Feature, OmittedIfDefault, OrderId, Query, RefundId, Shard
 
 use super::refund_body::to_refund;
 use crate::backend_api::ids;
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, get, parameters, post};
@@ -103,6 +104,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 async fn get_order(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Response, Problem> {
     let (context, ReadPermission { buyer, audience }) = request.authorize_read()?;
     let shard = context.check_shard_exists(id.shard())?;
+    let buyer =
+        context.as_optional_owner((&request.headers, request.deadline), Owned::Order(id), buyer).await?;
     let response = context.query(shard, Query::Order(id, buyer), request.deadline).await?;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
     Ok(json_response(StatusCode::OK, &responses::order_json(&context, &order, audience)))

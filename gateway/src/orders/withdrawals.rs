@@ -7,6 +7,7 @@ use engine::{Command, OrderId, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
 
 use super::changes::order_response;
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, get, post};
 use crate::handler::responses::{json_response, order_json};
@@ -40,7 +41,7 @@ async fn request_withdrawal(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let (context, requester) = BuyerOrShop::authorize(&request)?;
+    let (context, requester) = BuyerOrShop::authorize(&request, Owned::Order(id)).await?;
     let shard = context.check_shard_exists(id.shard())?;
     let is_offered = context.sale_page_config().is_ok_and(|config| config.profile.withdrawal_url.is_some());
     if requester.direct_buyer().is_some() && !is_offered {

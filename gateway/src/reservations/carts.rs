@@ -45,12 +45,14 @@ async fn reserve_cart(PathId(group): PathId<GroupId>, mut request: ApiRequest) -
             let result = submit_cart(&context, &group, caller, &mut request, &mut admission).await;
             admission.respond_with_quota_headers(record_and_respond(
                 &context,
+                &request.headers,
                 || context.credential(&request),
                 result,
             ))
         }
         Err(problem) => {
-            record_and_respond(&context, || context.credential(&request), Err(problem)).into_response()
+            record_and_respond(&context, &request.headers, || context.credential(&request), Err(problem))
+                .into_response()
         }
     }
 }
@@ -94,6 +96,11 @@ async fn submit_cart<'c>(
             fields.access_code.is_some(),
         )
         .await?;
+
+    if context.authenticator.jwts_use_email() {
+        Box::pin(admission.link_account(context, &request.headers, &mut attempt, &key, request.deadline))
+            .await?;
+    }
 
     attempt.trust_email_from_shop(context, || shop_role(context, &request.headers).is_some());
     submit_attempt(context, attempt, key, request.client_ip, request.deadline).await

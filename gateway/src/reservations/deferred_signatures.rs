@@ -71,7 +71,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
         request: TokenAttempt<'_, impl Headers + Sync>,
     ) -> Result<(), Problem> {
         let TokenAttempt { token, headers, attempt, .. } = request;
-        let refusals = if token.is_verified { None } else { self.ask_shard(context, &request).await? };
+        let refusals = if token.is_verified { None } else { self.ask_for_token(context, &request).await? };
         let refusals = match refusals {
             Some(Refusals { predicted, decided: Some(decided) }) if decided == predicted => {
                 context.metrics.signatures_skipped.inc();
@@ -104,25 +104,70 @@ impl<'c> AdmittedBuyerRequest<'c> {
         refusals.and_then(|it| it.decided).map_or(Ok(()), |refusal| Err(refusal.into()))
     }
 
+    /// Gives a verified attempt the buyer id that its account has in the sale.
+    pub(super) async fn link_account(
+        &self,
+        context: &HandlerContext,
+        headers: &(impl Headers + Sync),
+        attempt: &mut ReservationAttempt,
+        key: &IdempotencyKey,
+        deadline: Instant,
+    ) -> Result<(), Problem> {
+        let Some(sale) = context.account_to_take_part(headers, &attempt.product)? else { return Ok(()) };
+        let known = context.read_link_nearby(&sale, deadline).await;
+
+        // A crowd that gets nothing must not write a link for each of its buyers.
+        if let Some(link) = known.as_ref().filter(|link| !sale.is_settled_by(link)) {
+            attempt.set_buyer(context, link.account.buyer().clone());
+            let refusals = self.ask_shard(context, attempt, key, time::now(), deadline).await?;
+            if let Some(refusal) = refusals.and_then(|it| it.decided) {
+                return Err(refusal.into());
+            }
+        }
+        attempt.set_buyer(context, context.link_account(sale, known, deadline).await?);
+        Ok(())
+    }
+
+    async fn ask_for_token(
+        &self,
+        context: &HandlerContext,
+        request: &TokenAttempt<'_, impl Headers + Sync>,
+    ) -> Result<Option<Refusals>, Problem> {
+        let TokenAttempt { token, headers, attempt, key, deadline } = *request;
+        let has_other_ids = context.authenticator.jwts_use_email()
+            && context.backend.shard_client.can_refuse_unverified(attempt.shard, &attempt.product);
+        let Some(sale) = has_other_ids.then(|| context.account(headers, &attempt.product)).flatten() else {
+            return self.ask_shard(context, attempt, key, token.read_at, deadline).await;
+        };
+
+        // A winner's retry is replayed only under the id that has won.
+        let Some(link) = Box::pin(context.read_link_nearby(&sale, deadline)).await else { return Ok(None) };
+        let mut attempt = Box::new(attempt.clone());
+        attempt.set_buyer(context, link.account.buyer().clone());
+        self.ask_shard(context, &attempt, key, token.read_at, deadline).await
+    }
+
     /// Returns `None` without asking if no public refusal is predicted.
     async fn ask_shard(
         &self,
         context: &HandlerContext,
-        request: &TokenAttempt<'_, impl Sync>,
+        attempt: &ReservationAttempt,
+        key: &IdempotencyKey,
+        now: UnixMillis,
+        deadline: Instant,
     ) -> Result<Option<Refusals>, Problem> {
         let client = &*context.backend.shard_client;
-        let shard = self.shard;
-        let copy =
-            request.attempt.copy_without_code().filter(|it| client.can_refuse_unverified(shard, &it.product));
-        let Some(attempt) = copy.map(|it| it.with_key(request.key.clone())) else { return Ok(None) };
+        let shard = attempt.shard;
+        let copy = attempt.copy_without_code().filter(|it| client.can_refuse_unverified(shard, &it.product));
+        let Some(attempt) = copy.map(|it| it.with_key(key.clone())) else { return Ok(None) };
 
         let reserve = attempt.command.reservation_attempt().expect("the command is an attempt").reserve;
-        let Some(predicted) = self.predict_refusal(context, reserve, request.token.read_at) else {
+        let Some(predicted) = self.predict_refusal(context, reserve, now) else {
             return Ok(None);
         };
 
         let _permit = context.limiter.acquire_shard_permit(shard, || client.queue_delay(shard))?;
-        let decided = context.refuse_unverified(shard, attempt, request.deadline).await;
+        let decided = context.refuse_unverified(shard, attempt, deadline).await;
         Ok(Some(Refusals { predicted, decided }))
     }
 

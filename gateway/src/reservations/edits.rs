@@ -10,6 +10,7 @@ use engine::{ExtraChargeLine, OmittedIfDefault};
 use super::json::{ReservationJson, reservation_response};
 use super::requester::BuyerOrShop;
 use super::steps::{self, AdmittedBuyerRequest};
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::bot_challenge::ChallengeScope;
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch};
@@ -45,7 +46,7 @@ async fn update_reservation(
 ) -> Result<Response, Problem> {
     let changes = to_edit(request.parse_body::<ReservationPatch>().await?)?;
     let client_idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
-    let (context, requester) = BuyerOrShop::authorize(&request)?;
+    let (context, requester) = BuyerOrShop::authorize(&request, Owned::Reservation(reservation)).await?;
     let shard = context.check_shard_exists(reservation.shard())?;
 
     // Every change that a buyer sends directly is rate limited, because each one is written to the Raft log.

@@ -21,6 +21,7 @@ use super::steps::{
     submit_attempt,
 };
 use super::{lists, streams};
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::bot_challenge::{ChallengeScope, SolutionSource};
 use crate::handler::context::HandlerContext;
@@ -112,7 +113,9 @@ pub(crate) async fn reserve(
     let mut admission =
         match AdmittedBuyerRequest::admit_attempt(context, shard, buyer.as_ref().ok(), token, client_ip) {
             Ok(admission) => admission,
-            Err(problem) => return record_and_respond(context, credential, Err(problem)).into_response(),
+            Err(problem) => {
+                return record_and_respond(context, headers, credential, Err(problem)).into_response();
+            }
         };
 
     let result = async {
@@ -132,12 +135,16 @@ pub(crate) async fn reserve(
             Box::pin(challenge(context, &attempt, &key, headers.all(), admission.suspicion_level)).await?;
         }
 
+        if context.authenticator.jwts_use_email() {
+            Box::pin(admission.link_account(context, headers, &mut attempt, &key, deadline)).await?;
+        }
+
         attempt.trust_email_from_shop(context, || shop_role(context, headers.all()).is_some());
         submit_attempt(context, attempt, key, client_ip, deadline).await
     }
     .await;
 
-    admission.respond_with_quota_headers(record_and_respond(context, credential, result))
+    admission.respond_with_quota_headers(record_and_respond(context, headers, credential, result))
 }
 
 /// Checks the solution of an attempt. A batch's attempts have the same scope, so a solution is valid on both routes.
@@ -166,8 +173,14 @@ async fn get_reservation(
 ) -> Result<Response, Problem> {
     let (context, read_permission) = request.authorize_read()?;
     let shard = context.check_shard_exists(id.shard())?;
-    let response =
-        context.query(shard, Query::Reservation(id, read_permission.buyer), request.deadline).await?;
+    let buyer = context
+        .as_optional_owner(
+            (&request.headers, request.deadline),
+            Owned::Reservation(id),
+            read_permission.buyer,
+        )
+        .await?;
+    let response = context.query(shard, Query::Reservation(id, buyer), request.deadline).await?;
     let reservation = responses::expect_reservation(response)?;
     Ok(reservation_response(
         StatusCode::OK,
@@ -185,6 +198,9 @@ async fn cancel_reservation(
     let (context, buyer) = request.authorize_buyer_or_service()?;
     let shard = context.check_shard_exists(id.shard())?;
     let audience = ResponseAudience::for_buyer(buyer.as_ref());
+    let buyer = context
+        .as_optional_owner((&request.headers, request.deadline), Owned::Reservation(id), buyer)
+        .await?;
     let command = Command::Cancel(Cancel { reservation: id, buyer });
     let output = context.submit(shard, command, None, request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;

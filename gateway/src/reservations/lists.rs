@@ -7,6 +7,7 @@ use std::time::Instant;
 use api_model::{ApiEnum, ListPageJson, OrderJson, schemas};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use engine::record_lists::ListCursor;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ProductId, ReservationId, ShardId};
 use serde::Serialize;
@@ -105,13 +106,15 @@ pub(crate) async fn catch_up(
 /// An object type that has list endpoints.
 pub(crate) trait ListItem: Sized + Send + Sync + 'static {
     type Id: Copy + Display + FromStr + Send;
-    type Status: ApiEnum + Send;
+    type Status: ApiEnum + Clone + Send;
     type Json<'a>: Serialize;
     const IS_SEARCHABLE: bool;
 
     fn id(&self) -> Self::Id;
 
     fn shard(&self) -> ShardId;
+
+    fn cursor(&self) -> ListCursor;
 
     fn to_json(
         &self,
@@ -141,6 +144,10 @@ impl ListItem for ReservationView {
 
     fn shard(&self) -> ShardId {
         self.id.shard()
+    }
+
+    fn cursor(&self) -> ListCursor {
+        ListCursor::of_reservation(self)
     }
 
     fn to_json(
@@ -175,6 +182,10 @@ impl ListItem for OrderView {
 
     fn shard(&self) -> ShardId {
         self.id.shard()
+    }
+
+    fn cursor(&self) -> ListCursor {
+        ListCursor::of_order(self)
     }
 
     fn to_json(
@@ -228,8 +239,22 @@ pub(crate) async fn list_for_buyer<T: ListItem>(request: ApiRequest) -> Result<R
         let product = product_group.as_ref().map(ProductId::from);
         catch_up(&context, &request.headers, product, &skipped_shards, request.deadline).await?;
     }
-    let filter = ListFilter { product: None, group: product_group, reference, buyer, status, search };
-    let page = read_page::<T>(&context, request.deadline, filter, skipped_shards, after, limit).await?;
+
+    let other_ids = match &buyer {
+        Some(buyer) => {
+            context.other_ids((&request.headers, request.deadline), buyer, product_group.as_ref()).await
+        }
+        None => Vec::new(),
+    };
+    let filter = ListFilter { product: None, group: product_group, reference, buyer: None, status, search };
+    let mut pages = Vec::new();
+    for buyer in other_ids.into_iter().map(Some).chain([buyer]) {
+        let filter = ListFilter { buyer, ..filter.clone() };
+        pages.push(
+            read_page::<T>(&context, request.deadline, filter, skipped_shards.clone(), after, limit).await?,
+        );
+    }
+    let page = ListPage::merge(pages, limit, T::cursor);
     page_response(&context, page, audience, context.credential(&request)).await
 }
 

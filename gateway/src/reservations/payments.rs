@@ -15,6 +15,7 @@ use super::payment_body::PaymentDetails;
 use super::requester::{BuyerOrShop, shop_role};
 use super::steps::add_reservation_id_to_span;
 use crate::backend_api::{PaymentAccount, ids};
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, ResponseObject, delete, get, post};
@@ -98,6 +99,9 @@ async fn pay_reservation(
     let (context, buyer) = request.authorize_buyer()?;
     let shard = context.check_shard_exists(reservation.shard())?;
     let params = payment_params(&context, &request.headers, &buyer, payment_details)?;
+    let buyer = context
+        .as_owner((&request.headers, request.deadline), Owned::Reservation(reservation), buyer)
+        .await?;
     let scoped_key = key.into_scoped(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
     let order = ids::new_order_id(shard);
     let payment = context.open_payment(&buyer, request.client_ip);
@@ -142,7 +146,7 @@ async fn abandon_payment(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
-    let (context, requester) = BuyerOrShop::authorize(&request)?;
+    let (context, requester) = BuyerOrShop::authorize(&request, Owned::Reservation(reservation)).await?;
     let shard = context.check_shard_exists(reservation.shard())?;
     if !context.backend.payment_provider.is_configured() {
         return Err(no_provider_problem());

@@ -56,12 +56,14 @@ async fn create_purchase(PathId(product): PathId<ProductId>, mut request: ApiReq
             let result = submit_purchase(&context, product, caller, &mut request, &mut admission).await;
             admission.respond_with_quota_headers(record_and_respond(
                 &context,
+                &request.headers,
                 || context.credential(&request),
                 result,
             ))
         }
         Err(problem) => {
-            record_and_respond(&context, || context.credential(&request), Err(problem)).into_response()
+            record_and_respond(&context, &request.headers, || context.credential(&request), Err(problem))
+                .into_response()
         }
     }
 }
@@ -104,6 +106,11 @@ async fn submit_purchase<'c>(
             attempt.fields.access_code.is_some(),
         )
         .await?;
+
+    if context.authenticator.jwts_use_email() {
+        Box::pin(admission.link_account(context, &request.headers, &mut attempt, &key, request.deadline))
+            .await?;
+    }
 
     attempt.trust_email_from_shop(context, || shop_role(context, &request.headers).is_some());
     let ApiRequest { client_ip, deadline, .. } = *request;

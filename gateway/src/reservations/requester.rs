@@ -4,6 +4,7 @@
 use axum::http::HeaderMap;
 use engine::{BuyerId, ScopedIdempotencyKey};
 
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::{ApiRequest, Authorized};
 use crate::handler::context::HandlerContext;
 use crate::http::idempotency::IdempotencyKey;
@@ -17,10 +18,19 @@ pub(crate) struct BuyerOrShop {
 }
 
 impl BuyerOrShop {
-    pub(crate) fn authorize(request: &ApiRequest) -> Authorized<BuyerOrShop> {
-        let (context, buyer) = request.authorize_buyer_or_service()?;
-        let shop_role = shop_role(&context, &request.headers);
-        Ok((context, BuyerOrShop { buyer, shop_role }))
+    pub(crate) fn authorize(
+        request: &ApiRequest,
+        object: Owned,
+    ) -> impl Future<Output = Authorized<BuyerOrShop>> {
+        // The future cannot borrow the whole request, whose body is not `Sync`.
+        let authorized = request.authorize_buyer_or_service();
+        let ApiRequest { headers, deadline, .. } = request;
+        async move {
+            let (context, buyer) = authorized?;
+            let buyer = context.as_optional_owner((headers, *deadline), object, buyer).await?;
+            let shop_role = shop_role(&context, headers);
+            Ok((context, BuyerOrShop { buyer, shop_role }))
+        }
     }
 
     /// Returns the buyer if they sent the request themselves, not through the shop's backend.

@@ -28,8 +28,9 @@ use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::handler::responses;
 use crate::handler::stream_ticket::push_reservation_path;
+use crate::http::header::Headers;
 use crate::http::idempotency::IdempotencyKey;
-use crate::http::identity::{Credential, ResponseAudience};
+use crate::http::identity::{BuyerAuth, Credential, ResponseAudience};
 use crate::http::limits::{Guesser, RemainingQuota};
 use crate::http::problem::{ErrorCode, Problem};
 
@@ -149,6 +150,12 @@ impl ReservationAttempt {
         }
     }
 
+    /// Makes the attempt for another id of the same person, who can have another lane.
+    pub(super) fn set_buyer(&mut self, context: &HandlerContext, buyer: BuyerId) {
+        self.shard = context.shard_for_reservation(&self.product, Some(&buyer));
+        self.buyer = buyer;
+    }
+
     /// Returns a copy, unless the attempt has an access code.
     pub(super) fn copy_without_code(&self) -> Option<ReservationAttempt> {
         self.fields.access_code.is_none().then(|| self.clone())
@@ -251,6 +258,7 @@ pub(super) fn record_outcome(context: &HandlerContext, result: &Result<CommandOu
 /// otherwise 201.
 pub(super) fn record_and_respond(
     context: &HandlerContext,
+    headers: &impl Headers,
     credential: impl FnOnce() -> Credential,
     result: Result<CommandOutput, Problem>,
 ) -> Result<Response, Problem> {
@@ -258,6 +266,10 @@ pub(super) fn record_and_respond(
     let output = result?;
     let reservation = responses::expect_reservation(output.response)?;
     add_reservation_id_to_span(&reservation.id);
+    if matches!(context.authenticator.buyer_auth(), BuyerAuth::Jwt(_)) {
+        context.link_in_background(headers, &reservation.product);
+    }
+
     let status = match reservation.status {
         ReservationStatus::Paying => StatusCode::ACCEPTED,
         _ => StatusCode::CREATED,

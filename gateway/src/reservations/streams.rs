@@ -7,6 +7,7 @@ use engine::{ProductId, ReservationId, ShardId};
 
 use super::stream_source::ReservationEventSource;
 use crate::backend_api::SubmitError;
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
 use crate::handler::stream_ticket::{Grant, StreamTicketSubject};
@@ -55,11 +56,18 @@ pub(super) async fn stream_reservation(
     let slot = acquire_stream_slot(&context, &request, StreamKind::Reservation)?;
     let subject = StreamTicketSubject::Reservation(id);
     let grant = verify_tickets(&context, presented_tickets(&request)?, id.shard(), subject).await?;
-    let read_permission = match grant {
+    let mut read_permission = match grant {
         Some(Grant { audience, .. }) => ReadPermission { buyer: None, audience },
         None => request.authorize_read()?.1,
     };
     context.check_shard_exists(id.shard())?;
+    read_permission.buyer = context
+        .as_optional_owner(
+            (&request.headers, request.deadline),
+            Owned::Reservation(id),
+            read_permission.buyer,
+        )
+        .await?;
     let credential = grant.map_or_else(|| context.credential(&request), |grant| grant.credential);
     let event_source = ReservationEventSource::open(
         &context,

@@ -59,7 +59,9 @@ impl HandlerContext {
         let config = self.sale_page_config()?;
         let (language, messages) = config.messages(None);
         let shop = config.profile.with_brand(self.storefront().brand, "");
-        to_json_bytes(&FrontPageJson { shop, language, messages, sales: listed })
+        let email_sign_in = self.authenticator.email_sign_in().is_some();
+        let openid = config.openid.as_ref();
+        to_json_bytes(&FrontPageJson { shop, email_sign_in, openid, language, messages, sales: listed })
             .map_err(|_| Problem::internal())
     }
 }

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use crate::handler::context::HandlerContext;
 use crate::handler::queue_progress::queue_status_json;
 use crate::handler::sale_page_config::{
-    CaptchaWidget, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
+    CaptchaWidget, Messages, OpenIdClient, PaymentFormKind, SalePageConfig, ShopProfile,
 };
 use crate::http::html::LinkPreview;
 use crate::http::identity::BuyerAuth;
@@ -47,6 +47,9 @@ pub(crate) struct SalePageJson<'a> {
     pub(super) cancelled: bool,
     /// Whether buyers can sign in by email.
     email_sign_in: bool,
+    /// Null unless buyers can sign in by OpenID Connect.
+    #[schema(required)]
+    openid: Option<&'a OpenIdClient>,
     /// The kinds of mail that the shop sends, such as `offer`.
     mails: &'a [&'a str],
     language: &'a str,
@@ -60,6 +63,11 @@ pub(crate) struct SalePageJson<'a> {
 #[schema(as = FrontPage)]
 pub(crate) struct FrontPageJson<'a> {
     pub(crate) shop: ShopProfile,
+    /// Whether buyers can sign in by email.
+    pub(crate) email_sign_in: bool,
+    /// Null unless buyers can sign in by OpenID Connect.
+    #[schema(required)]
+    pub(crate) openid: Option<&'a OpenIdClient>,
     pub(crate) language: &'a str,
     /// The page's texts that differ from the built-in English ones.
     #[schema(value_type = BTreeMap<String, String>)]
@@ -149,6 +157,7 @@ impl<'a> SalePageJson<'a> {
             sale: sale.into(),
             cancelled: false,
             email_sign_in: context.authenticator.email_sign_in().is_some(),
+            openid: config.openid.as_ref(),
             mails: &config.mails,
             language,
             messages,

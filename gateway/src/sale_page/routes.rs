@@ -16,6 +16,7 @@ use utoipa::openapi::{Content, Object, ResponseBuilder, Type};
 use super::SalePageState;
 use super::contact_body::Contact;
 use super::json::{FrontPageJson, SalePageJson};
+use crate::handler::accounts::Owned;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, get, put};
@@ -174,6 +175,9 @@ async fn put_contact(
     let shard = context.check_shard_exists(reservation_id.shard())?;
     let admission =
         AdmittedBuyerRequest::admit_without_shedding(&context, shard, Some(&buyer), request.client_ip)?;
+    let buyer = context
+        .as_owner((&request.headers, request.deadline), Owned::Reservation(reservation_id), buyer)
+        .await?;
     let hold = store_contact(&context, reservation_id, buyer, contact, request.deadline).await;
     let respond = |hold: Box<_>| {
         reservation_response(

@@ -24,7 +24,6 @@ pub(crate) fn sign_in_config(pending_max: u32) -> (Config, SignInTokens) {
         blocked_domains: Vec::new(),
         per_ip: "20/h".parse().ok(),
         pending_max,
-        has_other_issuer: false,
     });
     let buyer_auth = BuyerAuth::Jwt(JwtVerifier::new(ClaimsPolicy::default(), KeySet::default()));
     (Config { email_sign_in, ..test_config(buyer_auth) }, tokens)

@@ -430,3 +430,43 @@ async fn client_that_holds_up_a_graceful_close_is_disconnected() {
     tokio::time::timeout(Duration::from_secs(15), closed).await.expect("the server closes the connection");
     proxy.stop().await;
 }
+
+#[tokio::test]
+async fn header_with_an_invalid_name_leaves_the_connection_open() {
+    let mut proxy = Proxy::trusted().await;
+    let waiting = proxy.open();
+    // The first request adds the header to the table, and the second names it by its index.
+    for header in [&b"\x40\x04x[y]\x01z"[..], b"\xbe"] {
+        let block = [b"\x82\x86\x04", &*literal(b"/healthz"), header].concat();
+        proxy.queue(HEADERS, END_HEADERS | END_STREAM, proxy.next_stream, &block);
+        proxy.next_stream += 2;
+        assert_eq!(proxy.exchange(1).await, [(Event::OtherResponse, 1)]);
+    }
+    proxy.finish_and_stop(waiting).await;
+}
+
+#[tokio::test]
+async fn connection_with_an_open_event_stream_is_not_idle() {
+    let config = ConnectionConfig { idle_timeout: Duration::from_millis(100), ..ConnectionConfig::default() };
+    let mut proxy = Proxy::connect("192.0.2.0/24", config).await;
+    let stream = proxy.get(b"/v1/products/phone/stock/stream", b"test", END_STREAM);
+    proxy.exchange_until(Event::OtherResponse).await;
+
+    // The server pings a silent connection after each idle timeout, so the pings show that several have passed.
+    for _ in 0..5 {
+        let payload = loop {
+            let head = proxy.connection.read_bytes(9).await;
+            let payload = proxy.connection.read_bytes(u16::from_be_bytes([head[1], head[2]]).into()).await;
+            assert_ne!(head[3], GOAWAY);
+            if head[3] == PING {
+                break payload;
+            }
+        };
+        proxy.queue(PING, 1, 0, &payload);
+        proxy.exchange(0).await;
+    }
+
+    proxy.cancel(stream);
+    while proxy.exchange(1).await != [(Event::GoAway(0), 1)] {}
+    proxy.stop().await;
+}

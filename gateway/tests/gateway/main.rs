@@ -4,6 +4,7 @@
 mod abusive_clients;
 mod access_events;
 mod access_mode;
+mod accounts;
 mod after_sale;
 mod api_reference;
 mod assets;

@@ -76,7 +76,7 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
             "withdrawal_url": null,
         },
         "sale": settings, "cancelled": false,
-        "email_sign_in": false, "mails": [], "language": "en", "messages": {},
+        "email_sign_in": false, "openid": null, "mails": [], "language": "en", "messages": {},
         "products": [{
             "id": "phone.red", "name": "Phone", "article": null, "description": null, "image_url": null,
             "price": { "amount": 99_900, "currency": "usd" }, "max_per_buyer": 1, "max_per_buyer_in_group": null,

@@ -32,7 +32,7 @@ use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall};
 use crate::cluster::healing::volume::VolumeReportCall;
 use crate::cluster::health::history::HistoryCall;
-use crate::cluster::health::upkeep::UpkeepCall;
+use crate::cluster::health::upkeep::{ServiceErrorsCall, UpkeepCall};
 use crate::cluster::health::{FullHealthCall, Health};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
@@ -172,6 +172,7 @@ impl NodePeerRequestHandler {
                 HistoryCall::respond(&self.health.answer_history(&HistoryCall::request(&body)?))
             }
             UpkeepCall::KIND => UpkeepCall::respond(&self.health.answer_upkeep(UpkeepCall::request(&body)?)),
+            ServiceErrorsCall::KIND => ServiceErrorsCall::respond(&self.health.service_errors()),
             RestoreOriginCall::KIND => RestoreOriginCall::respond(&self.restore_origin),
             CheckFilesCall::KIND => CheckFilesCall::respond(&self.file_repair.check().await),
             DoubtsCall::KIND => {

@@ -80,6 +80,8 @@ async fn webhook_is_signed_and_fails_without_a_timely_2xx() {
         ("413", 100, Oversize::Yes),
         ("502", 100, Oversize::No),
         ("400", 100_000, Oversize::Possibly),
+        ("403", 100, Oversize::No),
+        ("403", 100_000, Oversize::Possibly),
         ("502", 100_000, Oversize::Possibly),
         ("504", 100_000, Oversize::Possibly),
         ("429", 100_000, Oversize::No),

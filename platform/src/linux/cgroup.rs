@@ -25,6 +25,13 @@ pub(super) fn memory_limit(cgroups: &str, root: &Path) -> io::Result<Option<u64>
                 limits
                     .extend(read(&root.join(controllers).join(group).join(name))?.trim().parse::<u64>().ok());
             }
+
+            // A container does not see its parents, such as an ECS task. Version 1 reports their limit here.
+            if controllers == "memory" {
+                let stat = read(&root.join(controllers).join(group).join("memory.stat"))?;
+                let limit = stat.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+                limits.extend(limit.and_then(|text| text.parse::<u64>().ok()));
+            }
         }
     }
     Ok(limits.into_iter().min())
@@ -59,6 +66,15 @@ mod tests {
         assert_eq!(limit_with_files("0::/a/b\n", &files), Some(700));
         assert_eq!(limit_with_files("0::/a/c\n", &files), Some(500));
         assert_eq!(limit_with_files("0::/d\n", &files), None);
+    }
+
+    #[test]
+    fn limit_of_a_hidden_parent_counts() {
+        let files = [
+            ("memory/memory.limit_in_bytes", "9223372036854771712\n"),
+            ("memory/memory.stat", "rss 5\nhierarchical_memory_limit 600\nhierarchical_memsw_limit 900\n"),
+        ];
+        assert_eq!(limit_with_files("4:memory:/ecs/task/container\n", &files), Some(600));
     }
 
     #[test]

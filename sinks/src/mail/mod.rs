@@ -56,15 +56,47 @@ impl Mail {
             .raw_header(automatic);
         let builder =
             sender.reply_to.iter().fold(builder, |builder, mailbox| builder.reply_to(mailbox.clone()));
-        let message =
+        let mut message =
             builder.multipart(MultiPart::alternative_plain_html(text.clone(), html.clone())).ok()?;
+
+        for (name, mailbox) in [("From", Some(&sender.from)), ("Reply-To", sender.reply_to.as_ref())] {
+            if let Some(header) = mailbox.and_then(|mailbox| quoted_mailbox(name, mailbox)) {
+                message.headers_mut().insert_raw(header);
+            }
+        }
         Some(Mail { to, subject, text, html, message })
     }
+}
+
+/// Returns the header for a name in printable ASCII. lettre encodes any punctuation as base64, which spam filters count.
+fn quoted_mailbox(header: &'static str, mailbox: &Mailbox) -> Option<HeaderValue> {
+    let name = mailbox.name.as_ref().filter(|name| name.bytes().all(|byte| matches!(byte, b' '..=b'~')))?;
+    let value = format!("\"{}\" <{}>", name.replace('\\', "\\\\").replace('"', "\\\""), mailbox.email);
+    // A line has at most 998 characters, and `=?` would be decoded.
+    (value.len() < 900 && value.is_ascii() && !value.contains("=?")).then(|| {
+        HeaderValue::dangerous_new_pre_encoded(HeaderName::new_from_ascii_str(header), value.clone(), value)
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_name_beyond_ascii_is_encoded() {
+        let from = |name: &str| {
+            let from = Mailbox::new(Some(name.to_owned()), "shop@example.org".parse().expect("an address"));
+            let sender = Sender { reply_to: Some(from.clone()), from };
+            let mail = Mail::new(&sender, "ann@example.org", "1", &Content::default(), &Templates::default());
+            String::from_utf8(mail.expect("a mail").message.formatted()).expect("ASCII")
+        };
+
+        for header in ["From", "Reply-To"] {
+            let expected = format!(r#"{header}: "Tom & \"Jerry\", Inc." <shop@example.org>"#);
+            assert!(from(r#"Tom & "Jerry", Inc."#).lines().any(|line| line == expected));
+        }
+        assert!(from("Müller & Co").contains("From: =?utf-8?b?"));
+    }
 
     #[test]
     fn buyers_text_stays_text() {

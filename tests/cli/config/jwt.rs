@@ -2,6 +2,8 @@
 
 use super::*;
 
+const PROVIDER: &str = "discovery_url = \"https://id.example\"\nclient_id = \"shop\"";
+
 fn config_with_jwt(settings: &str) -> String {
     config_replacing("\"open\"", &format!("\"jwt\"\n[auth.jwt]\n{settings}"))
 }
@@ -86,6 +88,20 @@ fn identity_provider_settings_are_validated() {
             ),
             &["cluster.toml:7", "\"is_anonymous: false\"", "NAME != VALUE"],
         ),
+        (config_with_jwt(&format!("{PROVIDER}\nbuyer_id = \"mail\"")), &["\"sub\" or \"email\""]),
+        (
+            config_with_jwt(&format!("{PROVIDER}\n[auth.email]\nenabled = true")),
+            &["two buyers", "`auth.jwt.buyer_id` = \"email\""],
+        ),
+        (
+            config_with_jwt(&format!("{PROVIDER}\nca = \"cluster.toml\"")),
+            &["`auth.jwt.ca`", "no PEM certificate"],
+        ),
+        (
+            config_with_jwt(&format!("{PROVIDER}\n[shop]\nlogin_url = \"https://shop.example/login\"")),
+            &["remove `shop.login_url` or `auth.jwt.client_id`"],
+        ),
+        (config_with_jwt(&PROVIDER.replace("discovery_url", "keys_url")), &["`auth.jwt.discovery_url`"]),
     ];
     assert_rejected(cases, &["hidden"]);
 }
@@ -94,7 +110,7 @@ fn identity_provider_settings_are_validated() {
 fn documented_identity_provider_settings_are_valid() {
     let examples = include_str!("../../../docs/integrate/identity.md").split("```toml\n[auth.jwt]\n").skip(1);
     let examples: Vec<_> = examples.filter_map(|text| text.split("```").next()).collect();
-    assert_eq!(examples.len(), 5);
+    assert_eq!(examples.len(), 6);
     for example in examples {
         assert_eq!(config_report(&config_with_jwt(example), &[])["warnings"], json!([]), "{example}");
     }

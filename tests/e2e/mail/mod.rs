@@ -99,8 +99,9 @@ async fn refused_mail_is_set_aside_and_outlasts_its_event() {
     let mut shop = Shop::start().await;
     let invalid = Fault::AfterText("450 The recipient must be a valid address");
     shop.smtp.set_faults(&[("ann@", SUSPENDED), ("ben@", invalid), ("nobody@", UNKNOWN_USER)]);
+    let mut orders = Vec::new();
     for name in ["ann", "ben", "nobody"] {
-        shop.order(&format!("{name}@example.org")).await;
+        orders.push(shop.order(&format!("{name}@example.org")).await);
     }
     for number in 0..20 {
         shop.order(&format!("later{number}@example.org")).await;
@@ -108,6 +109,10 @@ async fn refused_mail_is_set_aside_and_outlasts_its_event() {
     shop.smtp.wait_until("the later mails leave", |state| state.mails_to("later").len() == 20).await;
     shop.wait_for_count("rejected", 1).await;
     shop.wait_for_empty_journal().await;
+    for order in orders {
+        shop.cluster.node(1).wait_for_log(&order).await;
+    }
+    assert_eq!(shop.cluster.node(1).count_in_log("@example.org"), 0);
 
     shop.smtp.set_faults(&[]);
     shop.restart().await;
@@ -260,6 +265,7 @@ async fn refund_before_the_capture_does_not_replace_the_confirmation() {
     shop.smtp.wait_for_mail("ann@", CONFIRMATION).await;
     shop.smtp.wait_for_mail("ann@", "Message-ID: <refund.").await;
     shop.smtp.wait_for_mail("ann@", " for order ").await;
+    shop.smtp.wait_for_mail("ann@", "Subject: [Test] Your order is confirmed").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -408,4 +414,27 @@ async fn clock_that_is_ahead_drops_no_mail_as_late() {
     clock.set_offset_ms(8 * 86_400_000);
     shop.cluster.run_cli(&[1], "product adjust gig --total 1 --reason found").await.assert_success();
     shop.smtp.wait_for_mail("ann@", "Message-ID: <offer.").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn outage_shows_in_the_status_and_the_metrics_until_a_mail_leaves() {
+    let shop = Shop::start().await;
+    let wait_for_failing = async |is_failing: bool| {
+        wait_until(&format!("mail is failing: {is_failing}"), TIMEOUT, async || {
+            let status = shop.call(ApiRequest::get("/v1/cluster").with_admin_token()).await;
+            status.body["problems"].to_string().contains("mail_failing") == is_failing
+                && shop.cluster.api.metric_sum(1, "flashsale_mail_failing", "").await
+                    == Some(is_failing.into())
+        })
+        .await;
+    };
+    wait_for_failing(false).await;
+
+    shop.smtp.set_faults(&[("", Fault::AtRecipient("421 4.3.2 Service shutting down"))]);
+    shop.sign_in("ann@example.org").await;
+    wait_for_failing(true).await;
+
+    shop.smtp.set_faults(&[]);
+    wait_for_failing(false).await;
+    shop.smtp.wait_for_mail("ann@", "is your code").await;
 }

@@ -845,6 +845,8 @@ export interface components {
              * @example 2026-11-29T18:00:00Z
              */
             expires_at?: string | null;
+            /** @description Accepts email addresses although buyers are known by the `sub` of an identity provider. */
+            force?: boolean | null;
         };
         /**
          * @description The kind of a payment alarm. Each kind is described by the field of the same name in `Alarms`.
@@ -1570,6 +1572,8 @@ export interface components {
             | "ca_expires"
             | "open_buyers"
             | "shared_address"
+            | "identity_provider_failing"
+            | "mail_failing"
             | "no_failover"
             | "gateway_holds_replicas"
             | "zone_majority";
@@ -2273,6 +2277,8 @@ export interface components {
             buyer_ids?: string[];
             /** @description Excludes every address at these domains and their subdomains, also those that try to enter later. */
             domains?: string[] | null;
+            /** @description Accepts email addresses although buyers are known by the `sub` of an identity provider. */
+            force?: boolean | null;
         };
         /** @description The affected object, as it was immediately after the event. */
         Fact:
@@ -2292,11 +2298,14 @@ export interface components {
             | components["schemas"]["SaleCancellationEvent"];
         /** @description The shop's front page. */
         FrontPage: {
+            /** @description Whether buyers can sign in by email. */
+            email_sign_in: boolean;
             language: string;
             /** @description The page's texts that differ from the built-in English ones. */
             messages: {
                 [key: string]: string;
             };
+            openid: components["schemas"]["OpenIdClient"] | null;
             sales: components["schemas"]["ListedSale"][];
             shop: components["schemas"]["ShopProfile"];
         };
@@ -3344,8 +3353,12 @@ export interface components {
              * @description The ID of the node.
              */
             id: number;
+            /** @description Why the node's last fetch of the identity provider's keys failed, if it did. */
+            identity_provider_error?: string | null;
             /** @description Whether leaderships stay away from the node, because several of its links have stalled recently. */
             links_on_probation: boolean;
+            /** @description Why the mail server takes no mail from the node, if it does not. */
+            mail_error?: string | null;
             /** @description The address that other nodes connect to. */
             peer: string;
             /**
@@ -3412,6 +3425,11 @@ export interface components {
              * @description The number of the payment attempt, starting at 1.
              */
             try: number;
+        };
+        /** @description The identity provider at which the page signs buyers in, by OpenID Connect. */
+        OpenIdClient: {
+            client_id: string;
+            issuer: string;
         };
         /** @description Counts of refunds that have not succeeded. */
         OpenRefunds: {
@@ -5449,6 +5467,7 @@ export interface components {
             messages: {
                 [key: string]: string;
             };
+            openid: components["schemas"]["OpenIdClient"] | null;
             payment_form: ("stripe" | "test_cards") | null;
             products: components["schemas"]["SalePageProduct"][];
             sale: components["schemas"]["Group"];

@@ -5,15 +5,16 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Field } from "../shared/controls";
 import { count, isolate } from "../shared/format";
 import type { Buyer } from "./buyer";
-import { setTestIdentity, signOut } from "./identity";
+import { type Identity, setTestIdentity } from "./identity";
 import { t } from "./messages";
+import { endSession } from "./openid";
 import { Form } from "./parts";
 import { sale } from "./sale";
 import { selection } from "./selection";
 import { orderNumber, statusName } from "./steps/order";
 
-export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
-    const { name, token } = buyer.identity;
+export function Account({ identity }: { identity: Identity }): JSX.Element {
+    const { name, token } = identity;
     const [isEditing, setEditing] = useState<boolean>();
     const input = useRef<HTMLInputElement>(null);
     const button = useRef<HTMLButtonElement>(null);
@@ -50,7 +51,7 @@ export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
                         type="button"
                         class="link"
                         ref={button}
-                        onClick={() => (token ? signOut() : setEditing(true))}
+                        onClick={() => (token ? endSession() : setEditing(true))}
                     >
                         {token ? t("account.sign_out") : t("account.change")}
                     </button>

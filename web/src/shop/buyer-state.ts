@@ -16,7 +16,8 @@ import { allowance } from "./basket";
 import { solveCaptcha } from "./captcha";
 import { now, until } from "./clock";
 import { hasCode, optional } from "./errors";
-import { type Identity, signOut } from "./identity";
+import { claims, type Identity } from "./identity";
+import { currentToken, replaceToken } from "./openid";
 import { follow } from "./queue-place";
 import { type Item, POLL, sale } from "./sale";
 import { load, store, watch } from "./storage";
@@ -79,6 +80,7 @@ export class BuyerState {
     private reservations = new Map<string, Reservation | null>();
     protected checkedWaitlists = new Set<string>();
     private uncheckedWaitlist?: string;
+    private sentToken?: string;
     private readonly lifetime = new AbortController();
     private readonly storageKey: string;
 
@@ -86,13 +88,20 @@ export class BuyerState {
         const { signal } = this.lifetime;
         this.storageKey = `${sale.group}:${identity.id}`;
         this.client = new Flashsale({
-            ...(identity.token ? { token: () => this.identity.token ?? "" } : { buyerId: identity.id }),
+            ...(identity.token ? { token: () => this.token() } : { buyerId: identity.id }),
             solveCaptcha: ({ site_key }) => solveCaptcha(site_key),
         });
         this.poller = new Poller(() => this.poll(), signal);
         this.poller.wake();
         onResume(() => this.refresh(), signal);
         watch(this.storageKey, () => this.refresh(), signal);
+    }
+
+    /** Another tab can have signed in somebody else, who must not get this buyer's requests. */
+    private async token(): Promise<string> {
+        const token = await currentToken();
+        if (String(claims(token).sub) === this.identity.id) this.sentToken = token;
+        return this.sentToken ?? "";
     }
 
     close(): void {
@@ -207,13 +216,12 @@ export class BuyerState {
     protected polled(): void {}
 
     private async poll(): Promise<number> {
-        const { token } = this.identity;
+        const token = this.identity.token && (await this.token());
         const delay = await this.backoff.run(async () => {
             try {
                 await this.read();
             } catch (error) {
-                if (token && token === this.identity.token && hasCode(error, "unauthenticated"))
-                    signOut("rejected");
+                if (token && hasCode(error, "unauthenticated")) await replaceToken(token);
                 throw error;
             }
             return this.pollMs();

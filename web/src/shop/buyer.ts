@@ -28,16 +28,20 @@ function refillBasket(reservation: Reservation): void {
 export class Buyer extends BuyerState {
     /** The kind of action in progress. Only one runs at a time. */
     busy: "continue" | "give-up" | "resend" | null = null;
-    /** Why the last action failed. */
-    error: string | null = null;
     /** The contact details as typed. They stay in this tab, also after a reload. */
     readonly contact: Details = loadDraft(this.identity.id);
-    private progressAtError?: string;
+    private failure: { text: string | null; progress: string } | null = null;
+
+    /** Why the last action failed, until the reservation or the basket changes. */
+    get error(): string | null {
+        if (this.failure?.progress !== this.progress) this.failure = null;
+        return this.failure?.text ?? null;
+    }
 
     private async act(kind: NonNullable<Buyer["busy"]>, action: () => Promise<unknown>): Promise<boolean> {
         if (this.busy) return false;
         this.busy = kind;
-        this.error = null;
+        this.failure = null;
         notify();
         try {
             await action();
@@ -46,9 +50,11 @@ export class Buyer extends BuyerState {
             return true;
         } catch (error) {
             const line = error instanceof FlashsaleError && sale.item(error.problem.product_id);
-            this.error = explain(error);
-            if (line && this.error) this.error = `${isolate(line.name)}: ${this.error}`;
-            this.progressAtError = this.progress;
+            const text = explain(error);
+            this.failure = {
+                text: line && text ? `${isolate(line.name)}: ${text}` : text,
+                progress: this.progress,
+            };
             // A refusal usually means that the page is out of date. These two, which a whole crowd gets, concern only the stock.
             if (hasCode(error, "sold_out", "sale_not_started")) {
                 sale.poller.wake();
@@ -67,11 +73,7 @@ export class Buyer extends BuyerState {
 
     /** Whether the page may promise this buyer such a mail. */
     getsMail(kind: string): boolean {
-        return (
-            this.identity.id.startsWith("email:") &&
-            !!sale.page?.email_sign_in &&
-            sale.page.mails.includes(kind)
-        );
+        return !!this.identity.isEmailVerified && !!sale.page?.mails.includes(kind);
     }
 
     wasOutOfStock({ id }: Reservation): boolean {
@@ -79,11 +81,11 @@ export class Buyer extends BuyerState {
     }
 
     private get progress(): string {
-        return `${this.reservation?.id} ${this.reservation?.status}`;
+        const lines = basket.lines.map(({ product_id, quantity }) => `${quantity} ${product_id}`);
+        return [this.reservation?.id, this.reservation?.status, ...lines].join();
     }
 
     protected override polled(): void {
-        if (this.progressAtError !== this.progress) this.error = null;
         // Either request can need a CAPTCHA, so the tab that the buyer sees sends it.
         if (document.hidden) return;
         if (this.pending) void this.act("resend", () => this.sendPending());

@@ -2,6 +2,7 @@
 
 import { FlashsaleError, type Payment } from "@flashsale/client";
 import { type Key, t } from "./messages";
+import { load } from "./storage";
 
 /** An error whose message is written for the buyer. */
 export class BuyerError extends Error {}
@@ -23,6 +24,7 @@ export async function optional<T>(request: Promise<T>): Promise<T | null> {
 const ERRORS: Record<string, Key> = {
     rate_limited: "error.busy",
     overloaded: "error.busy",
+    unavailable: "error.unavailable",
     challenge_required: "error.challenge",
     not_admitted: "error.not_admitted",
     sale_not_started: "error.not_started",
@@ -41,7 +43,9 @@ const ERRORS: Record<string, Key> = {
 export function explain(error: unknown): string | null {
     if (error instanceof BuyerError) return error.message;
     if (!(error instanceof FlashsaleError)) return t("error.unknown");
-    if (hasCode(error, "unauthenticated", "reservation_expired")) return null;
+    // With a session, the buyer stays signed in while the provider cannot be reached.
+    if (error.code === "unauthenticated") return load("session") ? t("error.offline") : null;
+    if (error.code === "reservation_expired") return null;
     if (error.code === "sold_out") {
         const { available } = error.problem;
         return available ? t("error.only_left", { count: available }) : t("error.taken");
@@ -53,7 +57,8 @@ export function explain(error: unknown): string | null {
     if (policy === "open_payments") return t("error.open_payments");
     if (policy === "wrong_codes") return t("code.too_many");
     if (reason === "mailbox_entered" || reason === "excluded") return t(`draw.${reason}`);
-    if (reason === "out_of_stock") return t("error.out_of_stock");
+    if (reason === "out_of_stock" || reason === "email_unverified" || reason === "other_buyer_id")
+        return t(`error.${reason}`);
     if (reason === "country_not_served") return t("error.country");
     if (reason === "total_too_small") return t("error.total_too_small");
     if (in_article) return t("error.limit_article");

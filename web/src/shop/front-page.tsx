@@ -2,12 +2,14 @@
 
 import type { FrontPage as Page } from "@flashsale/client";
 import type { JSX } from "preact";
-import { Badge } from "../shared/controls";
+import { Badge, Notice } from "../shared/controls";
 import { dateTime, money } from "../shared/format";
+import { Account } from "./account";
 import { Bag, Brand, Legal, Picture } from "./brand";
-import { signInLink } from "./identity";
+import { signInLink, signInProblem, tokenIdentity } from "./identity";
 import { t } from "./messages";
-import { FinishSignIn } from "./sign-in";
+import { Purchases } from "./purchases";
+import { FinishSignIn, ReturningBuyer } from "./sign-in";
 
 type Listed = Page["sales"][number];
 
@@ -44,11 +46,14 @@ function Card({ sale }: { sale: Listed }): JSX.Element {
 }
 
 export function FrontPage({ page }: { page: Page }): JSX.Element {
+    const identity = tokenIdentity();
     return (
         <main class="front stack">
             <Brand />
             <h1>{t("front.title")}</h1>
             {signInLink && <FinishSignIn link={signInLink} />}
+            {signInProblem && <Notice tone="warning">{t(`sign_in.${signInProblem}`)}</Notice>}
+            {identity && <Purchases key={identity.id} sales={page.sales} />}
             {page.sales.length > 0 ? (
                 <ul>
                     {page.sales.map((sale) => (
@@ -58,6 +63,7 @@ export function FrontPage({ page }: { page: Page }): JSX.Element {
             ) : (
                 <p class="muted">{t("front.empty")}</p>
             )}
+            {identity ? <Account identity={identity} /> : !signInLink && <ReturningBuyer />}
             <Legal />
         </main>
     );

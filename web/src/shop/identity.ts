@@ -1,4 +1,4 @@
-// The buyer's identity: a token from a sign-in by email or from a link, or a test identity on a local cluster.
+// The buyer's identity: a token from a sign-in or from a link, or a test identity on a local cluster.
 
 import { now } from "./clock";
 import { type Details, load, store, storeDraft, watch } from "./storage";
@@ -11,13 +11,15 @@ export type Identity = {
     token?: string;
     /** The contact details that the token has. */
     contact?: Details;
+    /** Whether mail can go to the token's address. */
+    isEmailVerified?: boolean;
 };
 
 /** The page's address without parameters, to which the bank sends the buyer back. */
 export const PAGE_URL = location.origin + location.pathname;
 
 /** Why the buyer has to sign in again. */
-export let signInProblem: "expired" | "rejected" | undefined;
+export let signInProblem: "expired" | "rejected" | "failed" | undefined;
 
 /** The `ID.SECRET` from the link in a sign-in mail, until the buyer uses it. */
 export let signInLink: string | null = null;
@@ -28,16 +30,22 @@ export function endLink(): void {
 }
 
 export function signIn(token: string): void {
+    store("session", null);
     store("token", token);
     endLink();
 }
 
-/** Returns `url` with the given query parameters and `return_to`, which keeps those of the shop's link. */
-export function handOverUrl(url: string, parameters: Record<string, string> = {}): string {
-    const target = new URL(url, location.href);
+/** Returns the page's address with the parameters of the shop's link. */
+export function returnUrl(): string {
     const back = new URL(PAGE_URL + location.search);
     for (const name of ["return_to", "reservation_id", "token"]) back.searchParams.delete(name);
-    for (const [name, value] of Object.entries({ ...parameters, return_to: back.href })) {
+    return back.href;
+}
+
+/** Returns `url` with the given query parameters and `return_to`. */
+export function handOverUrl(url: string, parameters: Record<string, string> = {}): string {
+    const target = new URL(url, location.href);
+    for (const [name, value] of Object.entries({ ...parameters, return_to: returnUrl() })) {
         target.searchParams.set(name, value);
     }
     return target.href;
@@ -48,7 +56,8 @@ export function watchIdentity(): void {
     const takeToken = () => {
         const fragment = new URLSearchParams(location.hash.slice(1));
         const [token, link] = [fragment.get("token")?.trim(), fragment.get("sign_in")];
-        if (token === undefined && link === null) return;
+        if (fragment.has("sign_in_failed")) signInProblem = "failed";
+        else if (token === undefined && link === null) return;
         history.replaceState(history.state, "", location.pathname + location.search);
         signInLink = link;
         notify();
@@ -56,8 +65,9 @@ export function watchIdentity(): void {
         // An old link must not replace the buyer's newer token.
         const [stored, linked] = [claims(load<string>("token") ?? ""), claims(token)];
         if (stored.sub === linked.sub && Number(stored.exp) > Number(linked.exp)) return;
-        store("token", token);
-        notify();
+        // Nor must a mail's short-lived token replace a session of the same person.
+        if (load("session") && linked.sub === `email:${String(stored.email).toLowerCase()}`) return;
+        signIn(token);
     };
     takeToken();
     addEventListener("hashchange", takeToken);
@@ -66,7 +76,7 @@ export function watchIdentity(): void {
 }
 
 /** Reads the claims without verifying them. The server does that for every request. */
-function claims(token: string): Record<string, unknown> {
+export function claims(token: string): Record<string, unknown> {
     try {
         const payload = atob(token.split(".")[1]?.replaceAll("-", "+").replaceAll("_", "/") ?? "");
         const text = new TextDecoder().decode(Uint8Array.from(payload, (byte) => byte.charCodeAt(0)));
@@ -76,28 +86,31 @@ function claims(token: string): Record<string, unknown> {
     }
 }
 
-/** Returns the identity of the stored token, and removes a token that is no longer valid. */
+/** Returns the identity of the stored token, and removes a token that is no longer valid and cannot be renewed. */
 export function tokenIdentity(): Identity | null {
     const token = load<string>("token");
     if (token === null) return null;
-    const { sub, exp, email, name } = claims(token);
+    const { sub, exp, email, email_verified, name } = claims(token);
     const isWellFormed = (typeof sub === "string" || typeof sub === "number") && typeof exp === "number";
-    if (!isWellFormed || exp * 1000 <= now()) {
+    if (!isWellFormed || (exp * 1000 <= now() && !load("session"))) {
         signOut(isWellFormed ? "expired" : "rejected");
         return null;
     }
     signInProblem = undefined;
     const id = String(sub);
     const text = (claim: unknown) => (typeof claim === "string" ? claim : undefined);
+    const isFromMail = token.startsWith("fs1.");
     const contact = {
-        email: token.startsWith("fs1.") ? id.replace("email:", "") : text(email),
+        email: isFromMail ? id.replace("email:", "") : text(email),
         name: text(name),
     };
-    return { id, token, contact, name: contact.email ?? contact.name ?? id };
+    const isEmailVerified = isFromMail || String(email_verified) === "true";
+    return { id, token, contact, isEmailVerified, name: contact.email ?? contact.name ?? id };
 }
 
 export function signOut(problem?: typeof signInProblem): void {
     signInProblem = problem;
+    store("session", null);
     store("token", null);
     // After an expired session, the same buyer comes back to the form.
     if (!problem) storeDraft(null);

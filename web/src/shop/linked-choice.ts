@@ -1,7 +1,9 @@
 // Carries the buyer's choice in a sign-in's `state`, because a mail app can open the link in another browser.
 // Of its eight hex digits, six identify the product and two are the quantity.
 // A quantity of 0 means that the buyer has chosen only the product's article.
+// On an order's page, the digits are the order's number instead.
 
+import type { Order } from "@flashsale/client";
 import { sale } from "./sale";
 import { selection } from "./selection";
 
@@ -17,6 +19,9 @@ function tagOf(productId: string): string {
 }
 
 export function choiceState(): string | undefined {
+    const orderNumber = /[0-9a-f]{8}$/.exec(selection.orderId ?? "")?.[0];
+    if (orderNumber) return orderNumber;
+
     const item = selection.item(null);
     if (!item) return undefined;
 
@@ -35,4 +40,23 @@ export function restoreChoice(signInId: string): void {
     } else {
         selection.browse(item);
     }
+}
+
+let linkedNumber: string | undefined;
+
+/** Remembers a sign-in's state until the buyer's orders are known. */
+export function expectOrder(signInId: string): void {
+    linkedNumber = signInId.slice(-8);
+}
+
+export function openLinkedOrder(orders: Order[]): void {
+    const order = orders.find(({ id }) => id.slice(-8) === linkedNumber);
+    if (!order) return;
+    linkedNumber = undefined;
+    selection.showOrder(order.id);
+}
+
+/** Returns whether the sign-in was for a product, and not for an order. */
+export function isForProduct(signInId: string): boolean {
+    return sale.items.some(({ id }) => tagOf(id) === signInId.slice(-8, -2));
 }

@@ -17,14 +17,16 @@ import { Buyer } from "./buyer";
 import { Captcha, isChallenged } from "./captcha";
 import { CodeEntry } from "./code-entry";
 import { signInLink, signInProblem, testIdentity, tokenIdentity, watchIdentity } from "./identity";
+import { openLinkedOrder } from "./linked-choice";
 import { t } from "./messages";
+import { isReturningFromProvider, renewInBackground, returnFromProvider } from "./openid";
 import { Step } from "./parts";
 import { FrontPage } from "./front-page";
 import { follow } from "./queue-place";
 import { sale } from "./sale";
 import { type Selected, selection } from "./selection";
 import { Shortcut } from "./shortcut";
-import { FinishSignIn, SignIn } from "./sign-in";
+import { canSignIn, FinishSignIn, ReturningBuyer, SignIn } from "./sign-in";
 import { Checkout, Outcome } from "./steps/checkout";
 import { Choose } from "./steps/choose";
 import { Draw } from "./steps/draw";
@@ -104,18 +106,24 @@ function Browse({ buyer, item }: { buyer: Buyer | null; item: Selected | undefin
     return <Choose buyer={buyer} item={item} />;
 }
 
-function Unavailable({ canSignIn }: { canSignIn: boolean }): JSX.Element {
+function Unavailable({ buyer }: { buyer: Buyer | null }): JSX.Element {
     const reason = sale.isCancelled ? "cancelled" : "missing";
+    const { cause } = sale.poller.backoff;
     return (
         <main class="unavailable">
             {sale.isCancelled && <Brand />}
             <h1 class="visually-hidden">{t("page.sale")}</h1>
             {sale.isMissing ? (
                 <Step icon="bag" title={t(`page.${reason}.title`)} lead={t(`page.${reason}.lead`)}>
-                    {canSignIn && <SignIn label="sign_in.to_see_order" />}
+                    {!buyer && canSignIn() && <SignIn label="sign_in.to_see_order" />}
+                    {buyer && <Account identity={buyer.identity} />}
                 </Step>
-            ) : sale.poller.backoff.isBusy ? (
-                <Step icon="people" title={t("page.busy.title")} lead={t("page.busy.lead")} />
+            ) : cause !== "offline" ? (
+                <Step
+                    icon={cause === "busy" ? "people" : "clock"}
+                    title={t(`page.${cause}.title`)}
+                    lead={t("page.busy.lead")}
+                />
             ) : (
                 <Step icon="info" title={t("page.offline.title")} lead={t("page.offline.lead")}>
                     <Button onClick={() => sale.poller.wake()}>{t("page.retry")}</Button>
@@ -134,17 +142,15 @@ function App(): JSX.Element {
     );
     if (sale.frontPage) return <FrontPage page={sale.frontPage} />;
 
+    if (buyer) openLinkedOrder(buyer.orders);
     const { orderId } = selection;
     const order = buyer?.orders.find(({ id }) => id === orderId);
     const reservation = orderId ? null : buyer?.current;
-    const cannotLoad = !sale.page && (failing || sale.poller.backoff.isBusy);
+    const cannotLoad = !sale.page && (failing || sale.poller.backoff.cause !== "offline");
     const mayHaveOrder =
         (sale.page && (orderId ?? signInLink)) ||
         (buyer && (!buyer.isLoaded || !!reservation || buyer.orders.length > 0));
-    if (sale.isMissing ? !mayHaveOrder : cannotLoad)
-        return (
-            <Unavailable canSignIn={!buyer && !!(sale.page?.shop.login_url ?? sale.page?.email_sign_in)} />
-        );
+    if (sale.isMissing ? !mayHaveOrder : cannotLoad) return <Unavailable buyer={buyer} />;
 
     const isLoaded = sale.page && (!buyer || buyer.isLoaded);
     const item = isLoaded ? selection.item(buyer) : undefined;
@@ -200,7 +206,11 @@ function App(): JSX.Element {
                         </>
                     )}
                     {buyer && !reservation && !order && <History buyer={buyer} shownId={item?.id} />}
-                    {buyer && <Account buyer={buyer} />}
+                    {buyer ? (
+                        <Account identity={buyer.identity} />
+                    ) : (
+                        isLoaded && !signInLink && <ReturningBuyer />
+                    )}
                     <Legal />
                 </div>
                 {!reservation && !orderId && <Shortcut />}
@@ -209,7 +219,7 @@ function App(): JSX.Element {
                 {failing && (
                     <p>
                         <span class="spinner" />
-                        {t(failing.isBusy ? "page.saved_busy" : "page.saved_offline")}
+                        {t(`page.saved_${failing.cause}`)}
                     </p>
                 )}
             </div>
@@ -233,7 +243,19 @@ function ignoreRepeatedClicks(): void {
     addEventListener("click", listener, true);
 }
 
-ignoreRepeatedClicks();
-sale.start();
-watchIdentity();
-render(<App />, document.getElementById("app") ?? document.body);
+const root = document.getElementById("app") ?? document.body;
+if (isReturningFromProvider()) {
+    render(
+        <main class="unavailable">
+            <Skeleton />
+        </main>,
+        root,
+    );
+    void returnFromProvider();
+} else {
+    ignoreRepeatedClicks();
+    sale.start();
+    watchIdentity();
+    renewInBackground();
+    render(<App />, root);
+}

@@ -66,15 +66,26 @@ function show(id: string, isChoice: boolean): void {
     notify();
 }
 
+const orderInAddress = () => new URLSearchParams(location.search).get("order");
+addEventListener("popstate", () => {
+    selection.orderId = orderInAddress();
+    notify();
+});
+
 export const selection = {
     /** The order that the page shows instead of the sale. */
-    orderId: new URLSearchParams(location.search).get("order"),
+    orderId: orderInAddress(),
     /** How often the buyer has tried to go on without choosing a variant. */
     reminders: 0,
 
     showOrder(id: string | null): void {
         selection.orderId = id;
-        history.replaceState(history.state, "", id ? `?order=${id}` : location.pathname);
+        // A new entry, so that the browser's Back leads from the order to the sale.
+        history[id ? "pushState" : "replaceState"](
+            history.state,
+            "",
+            id ? `?order=${id}` : location.pathname,
+        );
         notify();
     },
 

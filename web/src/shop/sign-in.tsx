@@ -1,4 +1,4 @@
-// Signing in: by a code or link in an email, or at the shop.
+// Signing in: by a code or link in an email, at the identity provider, or at the shop.
 
 import { Flashsale, FlashsaleError, type SignIn as Started } from "@flashsale/client";
 import type { JSX } from "preact";
@@ -9,11 +9,13 @@ import { until } from "./clock";
 import { explain, hasCode } from "./errors";
 import { endLink, handOverUrl, signIn } from "./identity";
 import { type Intent, setIntent } from "./intent";
-import { choiceState, restoreChoice } from "./linked-choice";
+import { choiceState, expectOrder, isForProduct, restoreChoice } from "./linked-choice";
 import { type Key, t } from "./messages";
+import { leaveToSignIn } from "./openid";
 import { Form, Step } from "./parts";
 import { sale } from "./sale";
 import { load, store } from "./storage";
+import { notify } from "./updates";
 
 /** It is stored, because a phone may reload the page while the buyer reads the email. */
 type Pending = { id: string; email: string; expiresAt: string };
@@ -34,7 +36,7 @@ function explainVerify(error: unknown): string | null {
 }
 
 function requestMail(email: string): Promise<Started> {
-    const body = { email, group: sale.group, state: choiceState() };
+    const body = { email, group: sale.group || undefined, state: choiceState() };
     return client.signIn.start(body);
 }
 
@@ -62,20 +64,75 @@ function useAction(): Action {
 
 type SignInProps = { label: Key; joins?: Intent };
 
-export function SignIn({ label, joins }: SignInProps): JSX.Element {
-    const url = sale.page?.shop.login_url;
-    const byEmail = sale.page?.email_sign_in;
-    if (!url && !byEmail) return <Notice>{t("sign_in.at_shop")}</Notice>;
+export function canSignIn(): boolean {
+    const page = sale.page ?? sale.frontPage;
+    return !!(page?.shop.login_url ?? page?.openid ?? page?.email_sign_in);
+}
+
+/** The number of steps on the page that offer a sign-in. */
+let offerCount = 0;
+
+export function SignIn(props: SignInProps): JSX.Element {
+    useLayoutEffect(() => {
+        offerCount++;
+        notify();
+        return () => {
+            offerCount--;
+            notify();
+        };
+    }, []);
+    return canSignIn() ? <Ways {...props} /> : <Notice>{t("sign_in.at_shop")}</Notice>;
+}
+
+/** The way back to a hold or an order, where the step has no reason to offer a sign-in. */
+export function ReturningBuyer(): JSX.Element | null {
+    const [isOpen, setOpen] = useState(() => until(load<Pending>("sign-in")?.expiresAt ?? "") > 0);
+    if (offerCount > 0 || !canSignIn()) return null;
+    return (
+        <footer class="account stack">
+            <p>
+                {t("sign_in.returning")}{" "}
+                {!isOpen && (
+                    <button type="button" class="link" onClick={() => setOpen(true)}>
+                        {t("sign_in.button")}
+                    </button>
+                )}
+            </p>
+            {isOpen && <Ways label="sign_in.button" />}
+        </footer>
+    );
+}
+
+function Ways({ label, joins }: SignInProps): JSX.Element {
+    const { shop, openid, email_sign_in: byEmail } = sale.page ?? sale.frontPage ?? {};
+    const { busy, error, run } = useAction();
+    const text = t(byEmail ? "sign_in.with_account" : label);
     return (
         <>
             {byEmail && <EmailForm label={label} joins={joins} />}
-            {url && (
+            {error && <Notice tone="danger">{error}</Notice>}
+            {openid && (
+                <Button
+                    variant={byEmail ? undefined : "primary"}
+                    busy={busy}
+                    onClick={() => {
+                        setIntent(joins);
+                        return run(
+                            () => leaveToSignIn(openid),
+                            () => t("sign_in.failed"),
+                        );
+                    }}
+                >
+                    {text}
+                </Button>
+            )}
+            {shop?.login_url && (
                 <a
                     class={byEmail ? "button" : "button primary"}
-                    href={handOverUrl(url)}
+                    href={handOverUrl(shop.login_url)}
                     onClick={() => setIntent(joins)}
                 >
-                    {t(byEmail ? "sign_in.with_account" : label)}
+                    {text}
                 </a>
             )}
         </>
@@ -174,8 +231,10 @@ export function FinishSignIn({ link }: { link: string }): JSX.Element {
     }, [id]);
 
     // A mail app may open the link in a browser that knows no intent. Only a queue can be joined without a choice.
-    const joinsQueue = !load("sign-in") && sale.needsTurn(sale.items) && sale.queue?.state !== "ended";
+    const joinsQueue =
+        !load("sign-in") && isForProduct(id) && sale.needsTurn(sale.items) && sale.queue?.state !== "ended";
     const finish = () => {
+        expectOrder(id);
         if (joinsQueue) setIntent("queue");
         return verify(id, secret);
     };

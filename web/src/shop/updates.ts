@@ -47,8 +47,8 @@ export function pollMsNear(time: number, minMs: number, maxMs = 30_000): number 
 export class Backoff {
     /** The number of consecutive runs that failed. */
     failures = 0;
-    /** Whether the last run was refused because of load. */
-    isBusy = false;
+    /** Why the last run failed: the load, a fault of the shop, or no answer. */
+    cause: "busy" | "unavailable" | "offline" = "offline";
     private blockedUntil = 0;
     private retryAt = 0;
 
@@ -62,11 +62,12 @@ export class Backoff {
         try {
             const result = await task();
             this.failures = 0;
-            this.isBusy = false;
+            this.cause = "offline";
             return result;
         } catch (error) {
-            const { status, retryAfter = 0 } = error instanceof FlashsaleError ? error : {};
-            this.isBusy = status === 429 || status === 503;
+            const { code, status, retryAfter = 0 } = error instanceof FlashsaleError ? error : {};
+            if (status === 429 || code === "overloaded") this.cause = "busy";
+            else this.cause = status === 503 ? "unavailable" : "offline";
             this.blockedUntil = performance.now() + Math.min(retryAfter, RETRY_AFTER_SECONDS_MAX) * 1000;
             this.retryAt = this.blockedUntil + jitter(Math.min(500 * 2 ** this.failures++, BACKOFF_MS_MAX));
             return undefined;

@@ -119,6 +119,13 @@ impl Shard {
             || self.access.non_empty_lists().any(|id| self.find_entry(id, buyer).is_some())
     }
 
+    pub(in crate::shard) fn has_entry_in_sale(&self, sale: u32, buyer: &BuyerId) -> bool {
+        self.access.non_empty_lists().any(|id| {
+            self.products.at(self.access.list(id).product).group_number == sale
+                && self.find_entry(id, buyer).is_some()
+        })
+    }
+
     /// Removes a buyer's entries. A draw keeps the entry but erases the buyer's id, because the public proof
     /// of the draw's result needs every entry.
     pub(in crate::shard) fn erase_entries(&mut self, buyer: &BuyerId) {

@@ -102,8 +102,11 @@ impl Shard {
             }
             JoinRequest::Draw { product, quantity, .. } => draw::plan_join(self, product, buyer, *quantity),
         }?;
-        if let JoinPlan::New { list, .. } = plan {
+        if let JoinPlan::New { list, product, .. } = plan {
             self.check_entry_capacity(list, 1)?;
+            if self.has_linked_accounts(product) {
+                self.check_own_id(product, buyer)?;
+            }
         }
         Ok(plan)
     }

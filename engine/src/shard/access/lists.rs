@@ -171,7 +171,7 @@ impl Shard {
         self.products.find(self.hash_key.as_ref().ok_or(Refusal::NotReady)?, product).ok_or(Refusal::NotFound)
     }
 
-    pub(super) fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
+    pub(in crate::shard) fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
         self.buyers.find(hashing::hash_text(self.hash_key.as_ref()?, buyer), buyer)
     }
 }

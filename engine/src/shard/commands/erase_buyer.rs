@@ -33,6 +33,7 @@ pub(in crate::shard) fn run(
     redact_stored_results(shard, buyer);
     shard.erase_entries(buyer);
     shard.erase_sign_ins(buyer);
+    shard.erase_account_links(&hash_key, buyer);
 
     if let Some(buyer_slot) = shard.buyers.find(hashing::hash_text(&hash_key, buyer), buyer) {
         let placeholder_slot = shard.buyers.find_or_add(&hash_key, &BuyerId::erased());

@@ -342,7 +342,7 @@ fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>)
     holds.take(LISTED_HOLDS_MAX).map(|slot| shard.reservations.at(slot).id).collect()
 }
 
-/// Checks that the request's reservation id and order id are unused. If the request asks for an immediate
+/// Checks that the buyer has no other id in the sale, and that the reservation id and order id are unused. If the request asks for an immediate
 /// order, also checks that the product needs no payment, or that the payment provider can charge a payment
 /// method given in the request.
 #[inline(always)]
@@ -353,6 +353,10 @@ pub(in crate::shard) fn check_conflicts(
     has_charges: bool,
 ) -> Result<(), Refusal> {
     let command = attempt.reserve;
+    if shard.has_linked_accounts(product) {
+        shard.check_own_id(product, &command.buyer)?;
+    }
+
     let product = shard.products.at(product);
     let becomes_order = match product.terms.payment_mode {
         PaymentMode::None => true,

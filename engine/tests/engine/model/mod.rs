@@ -29,6 +29,7 @@
 
 mod access_compare;
 mod access_steps;
+mod accounts;
 mod after_sale;
 mod archiving;
 pub(crate) mod carts;

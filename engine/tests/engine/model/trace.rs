@@ -65,6 +65,7 @@ fn format_success(success: &CommandSuccess) -> String {
         | CommandSuccess::CodeChange(_)
         | CommandSuccess::Gate(_)
         | CommandSuccess::GatePlace(_)
+        | CommandSuccess::Account(_)
         | CommandSuccess::Order(_)
         | CommandSuccess::SignIn(_) => {
             format!("{success:?}")

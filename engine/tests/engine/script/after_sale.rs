@@ -1,6 +1,7 @@
 //! Parses the script steps for cancellations, corrections, operators' activity and reports, and formats their
 //! results.
 
+use engine::account::Account;
 use engine::cancellation::CancellationView;
 use engine::command::CancelFreeOrder;
 use engine::exchange::ExchangeUnits;
@@ -36,6 +37,7 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Com
             }
             Command::ExchangeUnits(Box::new(command))
         }
+        "link" => Command::LinkAccount(parse_account(words)),
         "resend" => Command::ResendConfirmation(words.parse_order_id()),
         "clear-warning" => Command::ClearOrder(words.parse_order_id(), ClearableReason::FraudWarning),
         "clear-failed-refund" => Command::ClearOrder(words.parse_order_id(), ClearableReason::RefundFailed),
@@ -104,6 +106,7 @@ pub(crate) fn parse_query(verb: &str, words: &mut Tokenizer<'_>) -> Option<Query
             Query::Activity(Box::new(query))
         }
         "order-activity" => Query::OrderActivity(words.parse_order_id()),
+        "account" => Query::Account(parse_account(words)),
         "known" => Query::KnownBuyers(std::iter::from_fn(|| words.next_word().map(parse_valid)).collect()),
         "note" => Query::OrderNote(words.parse_order_id()),
         "tokens" => Query::StaffTokens(words.next_word().map_or(0, parse_valid)),
@@ -178,4 +181,10 @@ pub(crate) fn format_report(report: &ReportView) -> Vec<String> {
         .chain(tax_rates)
         .chain(products)
         .collect()
+}
+
+fn parse_account(words: &mut Tokenizer<'_>) -> Box<Account> {
+    let (group, subject, email) =
+        (words.parse("a group"), words.parse("a sub"), words.parse("an address's id"));
+    Box::new(Account { group, subject, email, uses_email: words.next_word() == Some("prefers-email") })
 }

@@ -87,6 +87,11 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         }),
         ShardResponse::Activity(entries) => format_list(entries, after_sale::format_activity),
         ShardResponse::Grant(grant) => format!("{grant:?}"),
+        ShardResponse::Account(link) => {
+            let engine::account::Account { subject, email, .. } = &link.account;
+            let state = if link.kept_until.0 == 0 { "not stored" } else { "stored" };
+            format!("{subject} with {email} takes part as {}, {state}", link.account.buyer())
+        }
         ShardResponse::Buyers(buyers) => format_list(buyers, ToString::to_string),
         ShardResponse::Storefront(view) => storefront::format_view(view),
         ShardResponse::ImagePart(bytes) => format!("{} bytes", bytes.len()),
@@ -508,6 +513,7 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         | ConflictingStatus::GroupExists
         | ConflictingStatus::SimilarId
         | ConflictingStatus::DraftInDraw
+        | ConflictingStatus::OtherBuyerId
         | ConflictingStatus::OrderNotCancellable
         | ConflictingStatus::BuyerErased
         | ConflictingStatus::TooManyRevocations

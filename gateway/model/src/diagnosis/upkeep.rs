@@ -1,4 +1,4 @@
-//! The problems that stop no sale today: settings, releases, backups and certificates.
+//! The problems that leave the shards running: settings, releases, backups, certificates and outside services.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -18,6 +18,19 @@ pub(super) fn find(cluster: &ClusterStatus, now: SystemTime) -> Vec<ClusterProbl
     problems.extend(outdated_release(cluster));
     problems.extend(failing_backups(cluster));
     problems.extend(open_buyers(cluster));
+
+    problems.extend(find_error(cluster, |node| &node.identity_provider_error).map(|(nodes, error)| {
+        let cause = format!("{} cannot fetch the identity provider's keys: {error}", list("node", &nodes));
+        let remedy =
+            "check the provider, `[auth.jwt]` and `[outbound]`, because tokens with a new key get 503";
+        ClusterProblem::warning(Code::IdentityProviderFailing, cause, remedy).on_nodes(nodes)
+    }));
+    problems.extend(find_error(cluster, |node| &node.mail_error).map(|(nodes, error)| {
+        let cause = format!("{} cannot send mail: {error}", list("node", &nodes));
+        let remedy =
+            "repair the mail server or `[mail]`, because buyers get no codes and no notice of their turn";
+        ClusterProblem::warning(Code::MailFailing, cause, remedy).on_nodes(nodes)
+    }));
 
     let certificate = find_expiry(cluster, now, CERTIFICATE_NOTICE, |node| &node.certificate_expires_at);
     problems.extend(certificate.map(|(nodes, when)| {
@@ -91,6 +104,15 @@ fn open_buyers(cluster: &ClusterStatus) -> Option<ClusterProblem> {
         ClusterProblem::warning(Code::OpenBuyers, cause, "set `auth.buyers` to \"jwt\" or \"service\"")
             .on_nodes([cluster.answered_by])
     })
+}
+
+/// Returns the nodes that report an `error`, and the first one's.
+fn find_error(
+    cluster: &ClusterStatus,
+    error: fn(&NodeStatus) -> &Option<String>,
+) -> Option<(Vec<u64>, &String)> {
+    let failing = cluster.nodes.iter().filter(|node| error(node).is_some());
+    Some((failing.map(|node| node.id).collect(), cluster.nodes.iter().find_map(|node| error(node).as_ref())?))
 }
 
 /// Returns the nodes whose `expiry` is less than `notice` away, and a phrase for the earliest one.

@@ -66,6 +66,8 @@ bodies! {
         expires_at: Option<EndTime>
             => "{}, in the future, or null for `admission_seconds` after now or after the queue's `opens_at`, \
                 whichever is later",
+        /// Accepts email addresses although buyers are known by the `sub` of an identity provider.
+        force: Flag,
     }
 
     /// The entrants to exclude from a draw.
@@ -74,6 +76,8 @@ bodies! {
             => "{} buyer ids, with at least one unless there are `domains`",
         /// Excludes every address at these domains and their subdomains, also those that try to enter later.
         domains: Option<List<MailDomain, 0, EXCLUDED_DOMAINS_MAX>> => "{} mail domains, like example.org",
+        /// Accepts email addresses although buyers are known by the `sub` of an identity provider.
+        force: Flag,
     }
 
     /// Parameters for joining a waitlist.

@@ -204,6 +204,11 @@ pub(super) fn conflict_problem(state: ConflictingStatus) -> Problem {
                  change it, or choose a different id";
             return conflict_with_reason("similar_id", detail);
         }
+        ConflictingStatus::OtherBuyerId => {
+            let detail = "this person takes part in the sale under another buyer id; send a token of their account at \
+                 the identity provider, and retry if the nodes are being restarted with another `auth.jwt.buyer_id`";
+            return conflict_with_reason("other_buyer_id", detail);
+        }
         ConflictingStatus::DraftInDraw => {
             let detail = "buyers have entered this sale's draw, so a product cannot become a draft until it is done; \
                  archive the product to withdraw it";

@@ -75,20 +75,40 @@ impl Authenticator {
         self.email_sign_in.as_ref()
     }
 
-    /// Returns the buyer who signs in with the address in `text`, which may have the prefix `email:`.
-    fn email_buyer(&self, text: &str) -> Option<NamedBuyer> {
-        self.email_sign_in()?;
-        Some(BuyerAddress::parse(text.strip_prefix(BuyerId::EMAIL_PREFIX).unwrap_or(text))?.buyer)
+    /// Returns whether the verified address in a JWT is the buyer id.
+    #[inline(always)]
+    pub(crate) fn jwts_use_email(&self) -> bool {
+        matches!(&self.buyer_auth, BuyerAuth::Jwt(verifier) if verifier.uses_email())
     }
 
-    /// Returns the buyer that an operator means by `text`. A bare address stays as it is if it could be an
-    /// identity provider's id.
+    /// Returns whether buyers are known by their verified addresses, however they sign in.
+    pub(crate) fn has_email_ids(&self) -> bool {
+        self.email_sign_in.is_some() || self.jwts_use_email()
+    }
+
+    /// Returns whether buyers are known by the opaque ids of an identity provider. A shop that signs its own tokens may
+    /// well put addresses in `sub`.
+    pub(crate) fn has_provider_ids(&self) -> bool {
+        matches!(&self.buyer_auth, BuyerAuth::Jwt(verifier) if verifier.fetches_keys() && !verifier.uses_email())
+    }
+
+    /// Returns the buyer that an operator means by `text`. An address may have the prefix `email:`.
     pub(crate) fn named_buyer(&self, text: &str) -> Option<NamedBuyer> {
-        let is_email =
-            |config: &EmailSignInConfig| !config.has_other_issuer || text.starts_with(BuyerId::EMAIL_PREFIX);
-        self.email_buyer(text)
-            .filter(|_| self.email_sign_in().is_some_and(is_email))
-            .or_else(|| Some(NamedBuyer { id: text.parse().ok()?, former_id: None }))
+        let address = self.has_email_ids().then(|| text.strip_prefix(BuyerId::EMAIL_PREFIX).unwrap_or(text));
+        match address.and_then(BuyerAddress::parse) {
+            Some(address) => Some(address.buyer),
+            None => Some(NamedBuyer { id: text.parse().ok()?, former_id: None }),
+        }
+    }
+
+    /// Returns the `sub` of the request's JWT and the id of its verified address. It does not verify the JWT.
+    #[inline]
+    pub(crate) fn ids_in_jwt(&self, headers: &impl Headers) -> Option<(BuyerId, Option<BuyerId>)> {
+        let BuyerAuth::Jwt(_) = self.buyer_auth else { return None };
+        let is_jwt = |token: &&[u8]| {
+            !SignInTokens::is_sign_in_token(token) && self.api_tokens.role_of(token).is_none()
+        };
+        JwtVerifier::ids(unverified_bearer_token(headers).filter(is_jwt)?)
     }
 
     pub(crate) fn buyer_auth(&self) -> &BuyerAuth {
@@ -132,9 +152,8 @@ impl Authenticator {
         let text = bearer_token(value.as_bytes()).filter(|text| self.api_tokens.role_of(text).is_none())?;
         let (buyer, token) = verifier.read(text, time::now())?;
 
-        let is_reserved =
-            buyer.is_erased() || (self.email_sign_in.is_some() && buyer.starts_with(BuyerId::EMAIL_PREFIX));
-        let is_accepted = !is_reserved && claimed_buyer.is_none_or(|claimed_buyer| claimed_buyer == buyer);
+        let is_accepted =
+            !buyer.is_erased() && claimed_buyer.is_none_or(|claimed_buyer| claimed_buyer == buyer);
         is_accepted.then_some(AttemptCaller { buyer: Ok(buyer), token: Some(token) })
     }
 
@@ -323,17 +342,10 @@ fn authenticate_buyer_token(
 ) -> Result<Caller, Problem> {
     let buyer = match email_sign_in {
         Some(config) if SignInTokens::is_sign_in_token(token) => config.tokens.verify(token, time::now())?,
-        _ => {
-            let buyer = verifier.verify(token, time::now())?;
-            if email_sign_in.is_some() && buyer.starts_with(BuyerId::EMAIL_PREFIX) {
-                return Err(unauthenticated_problem(
-                    "a JWT's `sub` cannot start with `email:`, which is reserved for buyers who sign in by email",
-                ));
-            }
-            buyer
-        }
+        _ => verifier.verify(token, time::now())?,
     };
-    if claimed_buyer.is_some_and(|claimed_buyer| claimed_buyer != buyer) {
+    let is_subject = |id: &BuyerId| JwtVerifier::ids(token).is_some_and(|(subject, _)| subject == *id);
+    if claimed_buyer.is_some_and(|claimed_buyer| claimed_buyer != buyer && !is_subject(&claimed_buyer)) {
         let detail =
             "Buyer-Id does not match the JWT's `sub`; acting for another buyer requires a service token";
         return Err(Problem::new(ErrorCode::Forbidden, detail));

@@ -31,8 +31,6 @@ pub struct EmailSignInConfig {
     /// The rate of sign-ins above which a client is challenged.
     pub per_ip: Option<Rate>,
     pub pending_max: u32,
-    /// Whether buyers can also come from an identity provider, whose ids may look like addresses.
-    pub has_other_issuer: bool,
 }
 
 /// Issues and verifies tokens. Clones share their state.
@@ -121,8 +119,8 @@ impl SignInTokens {
     fn key(&self) -> Result<&hmac::Key, Problem> {
         self.0.key.get().ok_or_else(|| {
             Problem::from(SubmitError::Unavailable).with_detail(
-                "sign-in by email is not ready, because this node is starting or not every node is upgraded; the \
-                 request had no effect",
+                "sign-in by email is not ready, because this node is starting or the nodes differ in \
+                 `auth.jwt.buyer_id`; the request had no effect",
             )
         })
     }

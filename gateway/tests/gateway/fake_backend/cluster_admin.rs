@@ -59,6 +59,8 @@ impl ClusterAdmin for FakeBackend {
                 evacuated: false,
                 cannot_heal: None,
                 shared_address: None,
+                identity_provider_error: None,
+                mail_error: None,
                 round_trips: None,
                 console_url: None,
                 unreachable_since: None,

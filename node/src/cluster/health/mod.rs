@@ -88,6 +88,7 @@ struct State {
     links: LinkHealth,
     shared_address: Option<String>,
     upkeep: Option<Arc<upkeep::UpkeepSource>>,
+    service_errors: upkeep::ServiceErrors,
     observations: history::Observations,
     peer_reports: BTreeMap<NodeId, HealthReport>,
 }

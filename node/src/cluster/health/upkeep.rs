@@ -1,4 +1,4 @@
-//! What the nodes tell each other about their settings, backups and certificates. Only the status and the metrics use it.
+//! What the nodes tell each other about their settings, backups, certificates and outside services. No shard depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,6 +18,21 @@ use crate::base::peer_call::{ANY_SHARD, Call, call};
 
 // The request is the digest of the caller's settings. The response has the node's own only if they differ.
 call!(pub(crate) UpkeepCall = 60: Digest => Option<(Upkeep, Option<SettingDigests>)>);
+
+call!(pub(crate) ServiceErrorsCall = 71: () => ServiceErrors);
+
+/// An error can quote a service.
+const ERROR_CHARS_MAX: usize = 1_000;
+
+/// An outside service that buyers depend on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Service {
+    IdentityProvider,
+    Mail,
+}
+
+/// The services that fail for a node, and why.
+pub type ServiceErrors = BTreeMap<Service, String>;
 
 type Digest = [u8; 32];
 
@@ -84,6 +99,39 @@ impl Health {
         self.state().upkeep = Some(Arc::new(source));
     }
 
+    /// Records the result of this node's last call to `service`.
+    pub fn set_service_error(&self, service: Service, error: Option<&str>) {
+        let errors = &mut self.state().service_errors;
+        match error {
+            Some(error) => errors.insert(service, error.chars().take(ERROR_CHARS_MAX).collect()),
+            None => errors.remove(&service),
+        };
+    }
+
+    /// Handles [`ServiceErrorsCall`].
+    pub fn service_errors(&self) -> ServiceErrors {
+        self.state().service_errors.clone()
+    }
+
+    /// Asks every connected member.
+    pub async fn fetch_service_errors(&self) -> BTreeMap<NodeId, ServiceErrors> {
+        let mut errors = self.ask_members::<ServiceErrorsCall>(&()).await;
+        errors.insert(self.cluster_view.config.node, self.service_errors());
+        errors
+    }
+
+    async fn ask_members<C: Call>(&self, request: &C::Request) -> BTreeMap<NodeId, C::Response> {
+        let peers = &self.cluster_view.peers;
+        let members = self.cluster_view.nodes();
+        let deadline = Instant::now() + POLL_TIMEOUT;
+
+        let fetches = peers.connected_nodes().into_iter().filter(|node| members.contains(node)).map(|node| {
+            let response = C::send(peers, node, ANY_SHARD, request, deadline);
+            async move { Some((node, response.await.ok()?)) }
+        });
+        join_all(fetches).await.into_iter().flatten().collect()
+    }
+
     /// Handles [`UpkeepCall`].
     pub fn answer_upkeep(&self, caller_digest: Digest) -> Option<(Upkeep, Option<SettingDigests>)> {
         let source = self.state().upkeep.clone()?;
@@ -93,15 +141,9 @@ impl Health {
     /// Asks every connected member, and compares their settings.
     pub async fn fetch_upkeep(&self) -> ClusterUpkeep {
         let Some(own) = self.state().upkeep.clone() else { return ClusterUpkeep::default() };
-        let peers = &self.cluster_view.peers;
-        let members = self.cluster_view.nodes();
-        let deadline = Instant::now() + POLL_TIMEOUT;
-
-        let fetches = peers.connected_nodes().into_iter().filter(|node| members.contains(node)).map(|node| {
-            let response = UpkeepCall::send(peers, node, ANY_SHARD, &own.digest, deadline);
-            async move { Some((node, response.await.ok()??)) }
-        });
-        let mut responses = BTreeMap::from_iter(join_all(fetches).await.into_iter().flatten());
+        let responses = self.ask_members::<UpkeepCall>(&own.digest).await.into_iter();
+        let mut responses =
+            BTreeMap::from_iter(responses.filter_map(|(node, response)| Some((node, response?))));
         responses.insert(self.cluster_view.config.node, ((own.read)(), None));
 
         let settings =

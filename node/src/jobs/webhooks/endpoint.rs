@@ -98,6 +98,8 @@ impl WebhookEndpoint {
             StatusCode::BAD_REQUEST | StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT => {
                 (doubtful, "expected a 2xx status")
             }
+            // The core rules of AWS's firewall refuse any body above 8 KiB so.
+            StatusCode::FORBIDDEN => (doubtful, "check the receiver's secret, and any firewall before it"),
             _ => (Oversize::No, "expected a 2xx status"),
         };
         Err(DeliveryError::Request(FailedRequest {

@@ -52,6 +52,9 @@ pub enum Command {
         /// Exclude every address at this domain and its subdomains, also those that try to enter later. Repeatable.
         #[arg(long = "domain", value_name = "DOMAIN", value_delimiter = ',')]
         domains: Vec<String>,
+        /// Accept email addresses although buyers are known by the `sub` of an identity provider.
+        #[arg(long)]
+        force: bool,
     },
     /// Downloads the proof of a group's draw, for `draw verify`. It needs no token.
     ///
@@ -98,10 +101,11 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
             let request = ApiRequest::get(group.api_path("/draw/clusters"));
             group.connection.call_and_print(request, display::format_clusters).await
         }
-        Command::Exclude { group, buyers, domains } => {
+        Command::Exclude { group, buyers, domains, force } => {
             let body = ExclusionBody {
                 buyer_ids: Some(buyers.clone()),
                 domains: (!domains.is_empty()).then_some(domains),
+                force: force.then_some(true),
             };
 
             let before = group.current_draw().await;

@@ -42,6 +42,9 @@ pub struct Args {
     /// The time zone of a time without a UTC offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
+    /// Accept email addresses although buyers are known by the `sub` of an identity provider.
+    #[arg(long)]
+    force: bool,
     /// Print the ids that would be admitted, without contacting the cluster.
     #[arg(long)]
     dry_run: bool,
@@ -69,7 +72,11 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let api = group.connection.api_client()?;
     let mut admitted_count = 0;
     for chunk in buyer_ids.chunks(ADMIT_BUYERS_MAX) {
-        let body = AdmissionBody { buyer_ids: chunk.to_vec(), expires_at: expires_at.clone() };
+        let body = AdmissionBody {
+            buyer_ids: chunk.to_vec(),
+            expires_at: expires_at.clone(),
+            force: args.force.then_some(true),
+        };
         match api.call_with_backoff(ApiRequest::post(group.api_path("/queue/admissions"), body)).await {
             Ok(_) => admitted_count += chunk.len(),
             Err(error) if admitted_count == 0 => return Err(error),

@@ -3,13 +3,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use catalog::email::parse_address;
-use config::{Config, MailConfig, ShopConfig, fill};
+use config::{Config, JwtConfig, MailConfig, ShopConfig, fill};
 use engine::sale::{DELIVERY_KEY, PICKUP, SaleView, percent};
 use engine::sign_in::SignInMail;
 use engine::storefront::StorefrontView;
 use engine::view::{OrderView, RefundView};
 use engine::{
-    BuyerId, Currency, DurationMillis, ExtraChargeKind, GroupId, ProductId, Query, ShardResponse, UnixMillis,
+    BuyerId, Currency, DurationMillis, EmailAddress, ExtraChargeKind, GroupId, ProductId, Query, ShardId,
+    ShardResponse, UnixMillis,
 };
 use gateway::backend_api::OPERATOR_SHARD;
 use gateway::{Messages, SalePageConfig, ShopProfile, SignInTokens};
@@ -49,8 +50,11 @@ pub(super) struct Composer {
     config: MailConfig,
     shop: ShopConfig,
     sale_page: Option<SalePageConfig>,
-    /// `None` without sign-in by email, where an id that starts with `email:` proves nothing.
+    /// `None` without sign-in by email.
     tokens: Option<SignInTokens>,
+    /// Otherwise an id that starts with `email:` proves nothing.
+    has_email_ids: bool,
+    has_identity_provider: bool,
     /// The latest that this node has seen, so that mail keeps its brand while shard 0 has no quorum.
     storefront: Mutex<Arc<StorefrontView>>,
 }
@@ -61,16 +65,22 @@ struct Draft<'a> {
     messages: &'a Messages,
     sale: Option<SaleView>,
     order_number: String,
+    is_test: bool,
+    /// Replaces the note of the mail's kind.
+    note: Option<String>,
     content: Content,
 }
 
 impl Composer {
     pub(super) fn new(config: &Config, mail: &MailConfig) -> Composer {
+        let jwt = config.auth.buyers.jwt();
         Composer {
             config: mail.clone(),
             shop: config.shop.clone(),
             sale_page: config.sale_page.clone(),
             tokens: config.auth.email.as_ref().map(|email| email.tokens.clone()),
+            has_email_ids: config.auth.email.is_some() || jwt.is_some_and(|jwt| jwt.claims_policy.uses_email),
+            has_identity_provider: jwt.is_some_and(JwtConfig::has_keys),
             storefront: Mutex::default(),
         }
     }
@@ -79,8 +89,28 @@ impl Composer {
         !self.config.disabled.contains(&kind)
     }
 
-    pub(super) fn verified_address<'a>(&self, buyer: &'a BuyerId) -> Option<&'a str> {
-        self.tokens.as_ref().and(buyer.email_address())
+    /// Returns whether [`Composer::verified_address`] is worth asking.
+    pub(super) fn may_have_address(&self, buyer: &BuyerId) -> bool {
+        if buyer.email_address().is_some() { self.has_email_ids } else { self.has_identity_provider }
+    }
+
+    /// Returns the address with which the buyer signed in.
+    pub(super) async fn verified_address(
+        &self,
+        node: &Node,
+        shard: ShardId,
+        product: &ProductId,
+        buyer: &BuyerId,
+    ) -> Option<EmailAddress> {
+        let mut id = self.may_have_address(buyer).then(|| buyer.clone())?;
+        if id.email_address().is_none() {
+            let product = product.clone();
+            id = node
+                .replicas
+                .inspect_shard(shard, move |shard| shard.linked_email(product.group(), &id))
+                .await??;
+        }
+        id.email_address()?.parse().ok()
     }
 
     pub(super) async fn sign_in(&self, node: &Node, sign_in: &SignInMail) -> Option<Letter> {
@@ -97,18 +127,24 @@ impl Composer {
     }
 
     /// Returns `None` if the buyer has no address that may be written to.
-    pub(super) async fn notice(&self, node: &Node, kind: Kind, notice: &Notice) -> Option<Letter> {
-        let (product, address) = match notice {
-            Notice::Order { order, .. } if kind == Kind::WithdrawalNotice => {
-                (&order.product, self.config.notify.email.to_string().parse().ok()?)
+    pub(super) async fn notice(
+        &self,
+        node: &Node,
+        shard: ShardId,
+        kind: Kind,
+        notice: &Notice,
+    ) -> Option<Letter> {
+        let (product, buyer) = match notice {
+            Notice::Order { order, .. } => (&order.product, &order.buyer),
+            Notice::Step { buyer, product_or_group, .. } => (product_or_group, buyer),
+        };
+        let verified = self.verified_address(node, shard, product, buyer).await;
+        let address = match notice {
+            _ if kind == Kind::WithdrawalNotice => self.config.notify.email.to_string().parse().ok()?,
+            Notice::Order { order, is_email_trusted: true, .. } => {
+                order.metadata.get("email").and_then(parse_address).or_else(|| verified.clone())?
             }
-            Notice::Order { order, is_email_trusted, .. } => {
-                let typed = order.metadata.get("email").filter(|_| *is_email_trusted).and_then(parse_address);
-                (&order.product, typed.or_else(|| self.verified_address(&order.buyer)?.parse().ok())?)
-            }
-            Notice::Step { buyer, product_or_group, .. } => {
-                (product_or_group, self.verified_address(buyer)?.parse().ok()?)
-            }
+            _ => verified.clone()?,
         };
 
         let mut draft = self.draft(node, kind, product.group().parse().ok().as_ref()).await;
@@ -136,7 +172,13 @@ impl Composer {
 
         match notice {
             Notice::Order { id, order, refund, .. } => {
-                draft.add_order(order, &names);
+                draft.add_order(order, &names, verified.as_deref());
+                // The link grants nothing, and the buyer may have forgotten how they signed in.
+                if kind != Kind::WithdrawalNotice
+                    && let Some(account) = verified.filter(|it| !it.eq_ignore_ascii_case(&address))
+                {
+                    draft.content.facts.push(draft.row("mail.order.account", (*account).to_owned()));
+                }
                 if let Some(exchange) = order.extension.exchanges.last().filter(|_| kind == Kind::Exchange) {
                     draft.content.product = format!("{} × {}", exchange.quantity, name_of(&exchange.to));
                 }
@@ -151,7 +193,8 @@ impl Composer {
                             draft.messages["mail.refund.order"].replace("{number}", &order.id.number());
                     }
                 }
-                draft.finish(&address, id, None)
+                let letter = draft.finish(&address, id, None)?;
+                Some(Letter { order: Some(order.id), ..letter })
             }
             Notice::Step { id, buyer, deadline, .. } => {
                 match kind {
@@ -161,10 +204,16 @@ impl Composer {
                 }
 
                 let issue = |deadline: UnixMillis| {
-                    self.tokens.as_ref()?.issue(buyer, now(), deadline.after(LINK_TOKEN_GRACE))
+                    buyer.email_address().and(self.tokens.as_ref())?.issue(
+                        buyer,
+                        now(),
+                        deadline.after(LINK_TOKEN_GRACE),
+                    )
                 };
                 if let Some(token) = deadline.and_then(issue) {
                     draft.content.link += &format!("#token={token}");
+                } else if deadline.is_some() {
+                    draft.note = Some(draft.messages["mail.without_token.note"].clone());
                 }
                 draft.finish(&address, id, *deadline)
             }
@@ -241,7 +290,15 @@ impl Composer {
                 .collect(),
             ..Content::default()
         };
-        Draft { composer: self, messages, sale, order_number: String::new(), content }
+        Draft {
+            composer: self,
+            messages,
+            sale,
+            order_number: String::new(),
+            is_test: false,
+            note: None,
+            content,
+        }
     }
 }
 
@@ -265,7 +322,8 @@ impl Draft<'_> {
             .unwrap_or_else(|_| time.to_string())
     }
 
-    fn add_order(&mut self, order: &OrderView, names: &[String]) {
+    fn add_order(&mut self, order: &OrderView, names: &[String], verified_address: Option<&str>) {
+        self.is_test = order.extension.marks.is_test_mode;
         self.content.order = order.id.to_string();
         self.order_number = order.id.number();
         self.content.amount = self.money(order.price.amount, order.price.currency);
@@ -282,7 +340,7 @@ impl Draft<'_> {
         }
 
         if self.content.kind == Kind::WithdrawalNotice {
-            let email = order.metadata.get("email").or(self.composer.verified_address(&order.buyer));
+            let email = order.metadata.get("email").or(verified_address);
             for (key, text) in [("contact.name", order.metadata.get("name")), ("contact.email", email)] {
                 self.content.facts.extend(text.map(|text| self.row(key, text.to_owned())));
             }
@@ -385,13 +443,18 @@ impl Draft<'_> {
                 .map(|text| fill(text, &values))
                 .unwrap_or_default()
         };
-        let [subject, heading, text, button, note] =
+        let [mut subject, heading, mut text, button, note] =
             ["subject", "heading", "text", "button", "note"].map(text);
+        let note = self.note.map_or(note, |note| fill(&note, &values));
+        if self.is_test {
+            subject = format!("{} {subject}", self.messages["mail.test.subject"]);
+            text = format!("{} {text}", self.messages["mail.test.text"]);
+        }
         let content = Content { subject, heading, text, button, note, ..self.content };
 
         let config = &self.composer.config;
         let mail = Mail::new(&config.sender, to, object_id, &content, &config.templates)?;
-        Some(Letter { kind: content.kind, mail, useless_after, is_retry: false })
+        Some(Letter { kind: content.kind, mail, order: None, useless_after, is_retry: false })
     }
 }
 

@@ -1,22 +1,30 @@
 //! Sends single mails at the configured rate, and counts their outcomes.
 
-use std::sync::Weak;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
 use config::{MailConfig, MailDestination};
-use engine::{ShardId, UnixMillis};
+use engine::{OrderId, ShardId, UnixMillis};
 use node::Node;
+use node::cluster::health::upkeep::Service;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use sinks::mail::{Kind, Mail, Outbox, Pool, SendError};
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::now;
 use super::pacer::Pacer;
+use crate::events::SINK_BACKOFF_MAX;
 
 /// After this many refusals in a row, the server is the likelier cause, whatever it says.
 const REFUSALS_IN_A_ROW_MAX: u32 = 5;
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(300);
+/// Longer than the pause between the retries of a mail, which know better than a check.
+const FAILING_CHECK_INTERVAL: Duration = SINK_BACKOFF_MAX.saturating_mul(2);
 
 /// Mail of one channel waits only for mail of that channel, and has its own connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +60,8 @@ impl Channel {
 pub(super) struct Letter {
     pub(super) kind: Kind,
     pub(super) mail: Mail,
+    /// The order that it is about.
+    pub(super) order: Option<OrderId>,
     pub(super) useless_after: Option<UnixMillis>,
     /// Whether it was set aside before.
     pub(super) is_retry: bool,
@@ -69,6 +79,8 @@ pub(super) struct Mailer {
     pacer: Pacer,
     node: Weak<Node>,
     refusals_in_a_row: AtomicU32,
+    last_contact: Mutex<Instant>,
+    is_failing: Gauge,
     counts: Family<[(&'static str, &'static str); 2], Counter>,
 }
 
@@ -88,6 +100,9 @@ impl Mailer {
             }
         }
         registry.register("flashsale_mails", "Mails by kind and outcome", counts.clone());
+        let is_failing = Gauge::default();
+        let help = "1 while the mail server takes no mail from this node";
+        registry.register("flashsale_mail_failing", help, is_failing.clone());
 
         Mailer {
             transport,
@@ -95,6 +110,8 @@ impl Mailer {
             pacer: Pacer::new(config.rate),
             node,
             refusals_in_a_row: AtomicU32::new(0),
+            last_contact: Mutex::new(Instant::now()),
+            is_failing,
             counts,
         }
     }
@@ -141,6 +158,7 @@ impl Mailer {
         let Err(error) = result else {
             self.count(letter.kind, "sent");
             self.refusals_in_a_row.store(0, Ordering::Relaxed);
+            self.report(None);
             return Ok(());
         };
 
@@ -158,18 +176,51 @@ impl Mailer {
                 SendError::Doubtful(cause)
             }
             SendError::Rejected(cause) => {
-                self.give_up(letter.kind, &cause);
+                self.give_up(letter.kind, letter.order, &cause);
                 return Ok(());
             }
             error => error,
         };
         self.count(letter.kind, "failed");
+        if matches!(error, SendError::Outage(_)) || self.refuses_everything() {
+            self.report(Some(&error));
+        }
         Err(error)
     }
 
-    pub(super) fn give_up(&self, kind: Kind, cause: &str) {
+    /// Shows in the status and the metrics whether the server takes mail.
+    fn report(&self, error: Option<&SendError>) {
+        *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        self.is_failing.set(error.is_some().into());
+        if let Some(node) = self.node.upgrade() {
+            node.health.set_service_error(Service::Mail, error.map(SendError::to_string).as_deref());
+        }
+    }
+
+    /// Tries a server that gets no mail, so that an outage shows before a sale, and its end without one. Runs until it is
+    /// dropped.
+    pub(super) async fn watch_server(self: Arc<Self>) {
+        let Transport::Smtp(pools) = &self.transport else { return };
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            let interval =
+                if self.is_failing.get() > 0 { FAILING_CHECK_INTERVAL } else { IDLE_CHECK_INTERVAL };
+            if self.last_contact.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= interval {
+                // The check names the sender as the recipient, so a refusal says nothing about buyers' mail.
+                let error = pools[Channel::Bulk as usize].check().await.err();
+                self.report(error.as_ref().filter(|error| matches!(error, SendError::Outage(_))));
+            }
+        }
+    }
+
+    pub(super) fn give_up(&self, kind: Kind, order: Option<OrderId>, cause: &str) {
         self.count(kind, "rejected");
-        warn!(kind = kind.name(), cause, "a mail was rejected and is not sent again");
+        warn!(
+            kind = kind.name(),
+            order = order.map(display),
+            cause,
+            "a mail was rejected and is not sent again"
+        );
     }
 
     pub(super) fn refuses_everything(&self) -> bool {

@@ -11,7 +11,7 @@ mod sign_ins;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::Config;
+use config::{Config, JwtConfig};
 use engine::UnixMillis;
 use mailer::{Channel, Mailer};
 use node::jobs::delivery::{Consumer, ConsumerKind, DeliveryTiming};
@@ -55,8 +55,16 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
         tasks.spawn_delivery(consumer, destination, timing);
     }
 
+    tasks.spawn(Arc::clone(&mailer).watch_server());
     if let Some(email) = &config.auth.email {
-        tasks.spawn(sign_ins::follow_revocations(Arc::clone(&tasks.node), email.tokens.clone()));
+        let (node, tokens) = (Arc::clone(&tasks.node), email.tokens.clone());
+        let has_identity_provider = config.auth.buyers.jwt().is_some_and(JwtConfig::has_keys);
+        tasks.spawn(async move {
+            if has_identity_provider {
+                sign_ins::wait_for_equal_buyer_ids(&node).await;
+            }
+            sign_ins::follow_revocations(node, tokens).await;
+        });
         tasks.spawn(sign_ins::send_codes(Arc::clone(&tasks.node), composer, mailer));
     }
     for notifier in notifiers {

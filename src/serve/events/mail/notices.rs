@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use engine::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, ReservationStatus};
-use engine::{BuyerId, DurationMillis, Event, EventPayload, ProductId, ShardId};
+use engine::{BuyerId, DurationMillis, Event, EventPayload, OrderId, ProductId, ShardId};
 use futures_util::{StreamExt, stream};
 use gateway::EventType;
 use node::Node;
@@ -16,12 +16,13 @@ use sinks::mail::{Kind, REPLY_TIMEOUT, SendError};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use tracing::field::{DisplayValue, display};
 use tracing::warn;
 
 use super::compose::{Composer, Notice};
 use super::deferred::{Deferred, Entry, RETRY_DELAY_MIN, Recipient};
 use super::mailer::{Channel, Letter, Mailer};
-use super::shard_reader::{ShardReader, unavailable};
+use super::shard_reader::{ShardReader, product_or_group, unavailable};
 
 /// Bounds the memory for mailing a buyer with several entries only once.
 const TOLD_BUYERS_MAX: usize = 1_000_000;
@@ -57,10 +58,23 @@ fn is_unpaid(order: &OrderView) -> bool {
     order.capture == CaptureStatus::External && order.payment.is_none()
 }
 
+/// Returns the order that `event` is about, for the log. The log has no addresses, because no erasure reaches it.
+fn order_of(event: &Event) -> Option<DisplayValue<OrderId>> {
+    Some(display(match &event.payload {
+        EventPayload::Order(order)
+        | EventPayload::OrderCorrection(order)
+        | EventPayload::Withdrawal(order)
+        | EventPayload::SaleCancellation(order) => order.id,
+        EventPayload::Refund(refund) => refund.order,
+        EventPayload::ConfirmationRequest(order) => *order,
+        _ => return None,
+    }))
+}
+
 impl Notifier {
     /// Returns the kind of mail that `event` causes, judging by the event alone.
     fn kind(&self, event: &Event) -> Option<Kind> {
-        let is_verified = |buyer| self.composer.verified_address(buyer).is_some();
+        let is_verified = |buyer| self.composer.may_have_address(buyer);
         let kind = match &event.payload {
             payload if matches!(self.recipient, Recipient::Seller) => {
                 matches!(payload, EventPayload::Withdrawal(_)).then_some(Kind::WithdrawalNotice)?
@@ -121,15 +135,18 @@ impl Notifier {
             return Ok(None);
         }
 
-        let deadline = match &event.payload {
-            EventPayload::Access(change) if kind != Kind::DrawLoss => change.entry.expires_at,
-            _ => None,
-        };
-        if let Some(deadline) = deadline
-            && self.mailer.has_passed(deadline).await
-        {
-            self.mailer.report_late(kind);
-            return Ok(None);
+        if let EventPayload::Access(change) = &event.payload {
+            let product = product_or_group(change);
+            if self.composer.verified_address(&node, shard, &product, &change.buyer).await.is_none() {
+                self.mailer.count(kind, "skipped");
+                return Ok(None);
+            }
+            if let Some(deadline) = change.entry.expires_at.filter(|_| kind != Kind::DrawLoss)
+                && self.mailer.has_passed(deadline).await
+            {
+                self.mailer.report_late(kind);
+                return Ok(None);
+            }
         }
 
         // The cluster that made the backup has mailed its own events.
@@ -151,7 +168,7 @@ impl Notifier {
 
         let is_wanted = kind != Kind::OrderCancellation || self.composer.is_enabled(kind);
         let letter = match notice.filter(|_| is_wanted) {
-            Some(notice) => self.composer.notice(&node, kind, &notice).await,
+            Some(notice) => self.composer.notice(&node, shard, kind, &notice).await,
             None => None,
         };
         if letter.is_none() {
@@ -191,7 +208,12 @@ impl Notifier {
                     .add(shard, event, RETRY_DELAY_MIN, self.mailer.refuses_everything())
                     .await =>
             {
-                warn!(kind = kind.name(), cause, "a mail was refused and will be tried again");
+                warn!(
+                    kind = kind.name(),
+                    order = order_of(event),
+                    cause,
+                    "a mail was refused and will be tried again"
+                );
                 Ok(())
             }
             result => result,
@@ -235,7 +257,10 @@ impl Notifier {
                 warn!(%error, "a deferred mail failed again");
                 return self.deferred.retry_later(entry.shard, entry.sequence).await;
             }
-            Err(error) => warn!(%error, "a deferred mail has failed for days and is not sent again"),
+            Err(error) => {
+                let order = entry.event.as_ref().and_then(order_of);
+                warn!(%error, order, "a deferred mail has failed for days and is not sent again");
+            }
             Ok(()) => {}
         }
         self.deferred.remove(entry.shard, entry.sequence).await;

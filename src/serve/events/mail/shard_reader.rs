@@ -130,10 +130,7 @@ impl ShardReader<'_> {
         kind: Kind,
     ) -> Result<Option<Notice>, SendError> {
         let AccessEvent { list, buyer, entry } = change;
-        let product_or_group = match (&entry.product_and_quantity, list) {
-            (Some((product, _)), _) | (None, AccessListName::Waitlist(product)) => product.clone(),
-            (None, AccessListName::Queue(group) | AccessListName::Draw(group)) => ProductId::from(group),
-        };
+        let product_or_group = product_or_group(change);
 
         let (is_current, deadline) = match (kind, entry.reservation) {
             (Kind::DrawLoss, _) => (!self.has_units(buyer, &product_or_group).await?, None),
@@ -191,6 +188,13 @@ impl ShardReader<'_> {
             Ok(CommandResult::Refused(_)) => Ok(None),
             Err(error) => Err(unavailable(&error.to_string())),
         }
+    }
+}
+
+pub(super) fn product_or_group(AccessEvent { list, entry, .. }: &AccessEvent) -> ProductId {
+    match (&entry.product_and_quantity, list) {
+        (Some((product, _)), _) | (None, AccessListName::Waitlist(product)) => product.clone(),
+        (None, AccessListName::Queue(group) | AccessListName::Draw(group)) => ProductId::from(group),
     }
 }
 

@@ -29,6 +29,19 @@ const REFUSED_MAX: usize = 1_000;
 const REVOCATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Waits until no node knows buyers by their `sub`, because a person who signs in by email here would be a second buyer
+/// there. A node that was just started must first reach its peers.
+pub(super) async fn wait_for_equal_buyer_ids(node: &Node) {
+    loop {
+        let upkeep = node.health.fetch_upkeep().await;
+        let has_majority = 2 * upkeep.reports.len() > node.cluster_view.nodes().len();
+        if has_majority && !upkeep.differing_settings.contains_key("auth.jwt.buyer_id") {
+            return;
+        }
+        sleep(REVOCATION_POLL_INTERVAL).await;
+    }
+}
+
 pub(super) async fn follow_revocations(node: Arc<Node>, tokens: SignInTokens) {
     let mut interval = POLL_INTERVAL;
     loop {
@@ -143,7 +156,7 @@ impl Progress {
                 _ = self.refused.insert(id, (refusals + 1, Instant::now() + Duration::from_secs(secs)))
             }
             (Err(error), None) => {
-                mailer.give_up(Kind::SignIn, &error.to_string());
+                mailer.give_up(Kind::SignIn, None, &error.to_string());
                 self.mailed.push(id);
             }
         }

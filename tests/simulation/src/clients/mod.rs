@@ -66,6 +66,7 @@ impl ClientDriver {
         driver.spawn("sale settings", sale_settings::run_operator);
         driver.spawn("new sale", sale_settings::create_sale);
         driver.spawn("whole sale", sale_settings::run_sale);
+        driver.spawn("accounts", sale_settings::link_accounts);
         driver.spawn("sign-ins", sale_settings::sign_in);
         if let Some(provider) = driver.env.payment_provider.clone() {
             let webhook_sender = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));

@@ -1,15 +1,16 @@
 //! Simulates operators who create sales and change their settings, and buyers who sign in by email.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engine::access::AccessMode;
+use engine::account::Account;
 use engine::command::{ChangeGroup, GroupChange, SaveProduct};
 use engine::sale::{
     CreateSale, NewProduct, PriceChange, Rates, SaleSettings, SaleSettingsExtension, SetSale,
 };
 use engine::sign_in::{SIGN_IN_SHARD, SignInCommand, SignInOutcome, SignInRequest};
 use engine::{
-    Command, CommandResult, Country, GroupId, InheritedTerms, Money, PaymentMode, ProductDetails,
+    BuyerId, Command, CommandResult, Country, GroupId, InheritedTerms, Money, PaymentMode, ProductDetails,
     ProductDetailsExtension, Query, Refusal, ScopedIdempotencyKey, ShardResponse, SignInId, SignInSecret,
     UnixMillis,
 };
@@ -163,6 +164,45 @@ pub(super) async fn run_sale(client: SimClient) {
             assert_eq!(view.terms.price, price, "{} has kept its price", product.id);
             client.env.timeline.increment_by("products repriced with their sale", 1);
         }
+    }
+}
+
+/// Lets people buy through nodes that prefer different ids, and with a changed address. Panics if one gets a second limit.
+pub(super) async fn link_accounts(client: SimClient) {
+    let group: GroupId = "linked".parse().expect("valid group id");
+    let mut product = random_product(&group, &client.rng, client.env.shard_count, false);
+    product.put_command.terms.payment_mode = PaymentMode::None;
+    product.put_command.terms.max_per_buyer = 1;
+    let key = operator_idempotency_key(group.to_string(), "put".to_owned());
+    client.submit(product.shard, Command::PutProduct(Box::new(product.put_command.clone())), Some(key)).await;
+
+    let mut buyer = Buyer { id: BuyerId::erased(), client };
+    for person in 0..20 {
+        let client = &buyer.client;
+        client.sleep_random_ms(500, 3_000).await;
+        if !client.may_start_work() {
+            return;
+        }
+        let subject: BuyerId = format!("sub-{person}").parse().expect("valid buyer id");
+        let mut holds = BTreeSet::new();
+
+        for address in 0..3 {
+            // A node that prefers `sub` sends its attempts without a link.
+            buyer.id = subject.clone();
+            if client.rng.percent_chance(70) {
+                let email = format!("email:{person}@{address}.example").parse().expect("valid buyer id");
+                let account =
+                    Account { group: group.clone(), subject: subject.clone(), email, uses_email: true };
+                match client.submit(product.shard, Command::LinkAccount(Box::new(account)), None).await {
+                    Some(CommandResult::Done { response: ShardResponse::Account(link), .. }) => {
+                        buyer.id = link.account.buyer().clone();
+                    }
+                    _ => continue,
+                }
+            }
+            holds.extend(buyer.reserve_exactly(&product, 1).await);
+        }
+        assert!(holds.len() <= 1, "{subject} has {holds:?} under a limit of 1");
     }
 }
 

@@ -14,7 +14,7 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 60] = [
+const COMMON_COUNTERS: [&str; 61] = [
     "waited attempts: fenced after freed stock",
     "waited attempts: fenced after a freed limit",
     "waited attempts: fenced after a command",
@@ -44,6 +44,7 @@ const COMMON_COUNTERS: [&str; 60] = [
     "draws moved",
     "cart lines edited",
     "sign-in commands",
+    "accounts linked",
     "carts reserved",
     "hidden products reserved",
     "quotas set",
@@ -148,6 +149,7 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::Reserve(reserve) if reserve.is_cart() => "carts reserved",
         Command::SetQuota(_) => "quotas set",
         Command::Code(_) => "code commands",
+        Command::LinkAccount(_) => "accounts linked",
         Command::SignIn(_) => "sign-in commands",
         Command::RequestWithdrawal(..) => "withdrawals requested",
         Command::EditOrder(..) => "orders corrected",

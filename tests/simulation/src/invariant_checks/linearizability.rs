@@ -278,7 +278,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         ShardOp::Query(Query::Gates | Query::Gate(_) | Query::GatePlace(..)) => None,
         ShardOp::Query(Query::Sale(_) | Query::ListedSales | Query::SaleTitles(_)) => None,
         ShardOp::Query(Query::Quotas(_) | Query::CodeSets(_) | Query::Code(..)) => None,
-        ShardOp::Query(Query::Withdrawals { .. } | Query::SignInRevocation) => None,
+        ShardOp::Query(Query::Withdrawals { .. } | Query::SignInRevocation | Query::Account(_)) => None,
         ShardOp::Query(Query::Cancellation(_) | Query::OrdersNeedingAttention { .. }) => None,
         ShardOp::Query(Query::Activity(_) | Query::Revocations | Query::Report(..)) => None,
         ShardOp::Query(Query::Storefront(_) | Query::ImagePart(..) | Query::StaffTokens(_)) => None,

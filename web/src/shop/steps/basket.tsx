@@ -26,9 +26,13 @@ export function reserve(buyer: Buyer, { payment }: Item, lines: CartLine[]): Pro
 
 /** Says why the buyer cannot check out yet. */
 function obstacle(buyer: Buyer | null, items: Item[]): Key | undefined {
+    if (items.some(({ status }) => status === "sold_out" || status === "closed"))
+        return "basket.needs_removal";
     if (sale.needsTurn(items) && buyer?.place?.status !== "admitted")
         return items.some(({ isHidden }) => isHidden) ? "basket.needs_turn_code" : "basket.needs_turn";
-    return items.some(({ startsAt }) => startsAt) ? "basket.needs_opening" : undefined;
+    return items.some(({ startsAt, status }) => startsAt ?? status === "paused")
+        ? "basket.needs_opening"
+        : undefined;
 }
 
 export function Basket({ buyer }: { buyer: Buyer | null }): JSX.Element | null {
@@ -41,7 +45,7 @@ export function Basket({ buyer }: { buyer: Buyer | null }): JSX.Element | null {
     const wait = obstacle(buyer, items);
     return (
         <section class="basket part">
-            <Form onSubmit={() => buyer && reserve(buyer, paying, lines)}>
+            <Form onSubmit={() => buyer && !wait && reserve(buyer, paying, lines)}>
                 <h3>{t("basket.title")}</h3>
                 <ul>
                     {lines.map(({ quantity, item: { id, name, price, status } }) => (

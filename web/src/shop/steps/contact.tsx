@@ -90,6 +90,9 @@ export function needsContact({ metadata, charges }: Reservation): boolean {
 function valueOf(buyer: Buyer, name: Name): string {
     const known = [buyer.reservation, ...buyer.orders].find((source) => source?.metadata.email)?.metadata;
     const value = buyer.contact[name] ?? known?.[name];
+    // A state means nothing in another country.
+    if (name === "state" && buyer.contact.state === undefined && known?.country !== valueOf(buyer, "country"))
+        return "";
     if (name !== "country") return value ?? buyer.identity.contact?.[name] ?? "";
     const served = servedCountries();
     const candidates = [value, ...navigator.language.split("-"), served.length === 1 ? served[0] : ""];
@@ -194,7 +197,10 @@ function Inputs({ buyer, names }: { buyer: Buyer; names: readonly Name[] }): JSX
     const bind = (name: Name) => ({
         name,
         value: valueOf(buyer, name),
-        onInput: (event: { currentTarget: { value: string } }) => buyer.type(name, event.currentTarget.value),
+        onInput: ({ currentTarget: { value } }: { currentTarget: { value: string } }) => {
+            if (name === "country" && value !== valueOf(buyer, "country")) buyer.type("state", "");
+            buyer.type(name, value);
+        },
     });
     type Completion = InputHTMLAttributes["autocomplete"];
     const input = (name: Name, label: string, autocomplete: Completion, required = true) =>

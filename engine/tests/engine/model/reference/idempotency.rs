@@ -88,6 +88,7 @@ pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::Rese
         | CommandSuccess::CodeChange(_)
         | CommandSuccess::Gate(_)
         | CommandSuccess::GatePlace(_)
+        | CommandSuccess::Account(_)
         | CommandSuccess::Product { .. }
         | CommandSuccess::Group(_)
         | CommandSuccess::Access(_)

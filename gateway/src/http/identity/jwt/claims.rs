@@ -1,18 +1,19 @@
 //! Validates the claims of a buyer's JWT. Times here are wall-clock times, not timestamps from the Raft log.
 
 use std::borrow::Cow;
+use std::slice;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::{BuyerId, UnixMillis};
-use jsonwebtoken::{Algorithm, Validation};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use super::claim_rule::ClaimRule;
 use super::error::JwtError;
+use crate::http::identity::email_address::BuyerAddress;
 
 /// The event of a token that reports a sign-out (OpenID Connect Back-Channel Logout 1.0, section 2.4).
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
@@ -32,43 +33,38 @@ pub struct ClaimsPolicy {
     pub leeway: Duration,
     /// Whether an attempt may get a public refusal before its signature is checked.
     pub defers_signatures: bool,
+    /// Whether a verified address is the buyer id, instead of `sub`.
+    pub uses_email: bool,
 }
 
 impl ClaimsPolicy {
-    /// Builds the `jsonwebtoken` validation for `algorithm`. It omits the `exp` and `nbf` checks:
-    /// `validate_at` runs those checks on every request, including requests with a cached token.
-    pub(super) fn build_validation(&self, algorithm: Algorithm) -> Validation {
-        let mut validation = Validation::new(algorithm);
-        validation.validate_exp = false;
-        validation.validate_nbf = false;
-        // `sub` is required too, but the library would refuse an integer.
-        let mut required = vec!["exp"];
-        if !self.issuers.is_empty() {
-            validation.set_issuer(&self.issuers);
-            required.push("iss");
-        }
-        validation.validate_aud = !self.audiences.is_empty();
-        if validation.validate_aud {
-            validation.set_audience(&self.audiences);
-        }
-        validation.set_required_spec_claims(&required);
-        validation
-    }
-
-    /// Applies the checks that [`ClaimsPolicy::build_validation`] cannot express, and extracts the subject
-    /// and the validity period.
-    pub(super) fn verify_claims(&self, claims: &Claims) -> Result<VerifiedClaims, JwtError> {
+    /// Checks the claims of a token with a valid signature, except its validity period, which every request checks.
+    pub(super) fn verify_claims(&self, token: &[u8]) -> Result<VerifiedClaims, JwtError> {
+        let payload = decode_payload(token).ok_or(JwtError::Malformed)?;
+        let claims: &Claims = &serde_json::from_slice(&payload).map_err(|_| JwtError::MalformedClaims)?;
+        let identifying: IdentifyingClaims =
+            serde_json::from_slice(&payload).map_err(|_| JwtError::MalformedClaims)?;
         let claim = |name| claims.get(name).unwrap_or(&Value::Null);
         let invalid_claim = |name: &str| JwtError::InvalidClaim(name.to_owned());
+
+        let is_accepted = |name, accepted: &[String]| {
+            let values = claim(name).as_array().map_or(slice::from_ref(claim(name)), Vec::as_slice);
+            let texts = values.iter().map(Value::as_str).collect::<Option<Vec<_>>>();
+            let texts = texts.ok_or_else(|| invalid_claim(name))?;
+            Ok::<_, JwtError>(accepted.iter().any(|it| texts.contains(&it.as_str())))
+        };
+        if !self.issuers.is_empty() && !is_accepted("iss", &self.issuers)? {
+            return Err(JwtError::InvalidIssuer);
+        }
+        if !claim("aud").is_null() && (self.audiences.is_empty() || !is_accepted("aud", &self.audiences)?) {
+            return Err(JwtError::InvalidAudience);
+        }
         // Amazon Cognito's access tokens name the application in `client_id` and have no `aud`.
         if !self.audiences.is_empty() && claim("aud").is_null() {
             let client = claim("client_id").as_str().ok_or_else(|| invalid_claim("aud"))?;
             if !self.audiences.iter().any(|audience| audience == client) {
                 return Err(JwtError::InvalidClientId);
             }
-        }
-        if self.audiences.is_empty() && !claim("aud").is_null() {
-            return Err(JwtError::InvalidAudience);
         }
 
         if claim("events").get(LOGOUT_EVENT).is_some() {
@@ -83,7 +79,7 @@ impl ClaimsPolicy {
         if let Some(rule) = self.rules.iter().find(|rule| !rule.is_met_by(claims)) {
             return Err(JwtError::UnmetClaimRequirement(rule.name().to_owned()));
         }
-        VerifiedClaims::new(claim("sub"), claim("nbf"), claim("exp"))
+        identifying.check(self.uses_email)
     }
 
     /// Takes the claims with which Supabase and Firebase mark an anonymous account.
@@ -110,6 +106,10 @@ impl ClaimsPolicy {
             events: Option<IgnoredAny>,
             #[serde(default)]
             is_anonymous: Value,
+            #[serde(default)]
+            email: Value,
+            #[serde(default)]
+            email_verified: Value,
             #[serde(borrow)]
             firebase: Option<Firebase<'a>>,
         }
@@ -125,8 +125,20 @@ impl ClaimsPolicy {
         let payload = decode_payload(token)?;
         // serde would also read a struct from an array.
         let payload = str::from_utf8(&payload).ok().filter(|text| text.trim_start().starts_with('{'))?;
-        let Registered { sub, nbf, exp, iss, aud, client_id, cnf, events, is_anonymous, firebase } =
-            serde_json::from_str(payload).ok()?;
+        let Registered {
+            sub,
+            nbf,
+            exp,
+            iss,
+            aud,
+            client_id,
+            cnf,
+            events,
+            is_anonymous,
+            email,
+            email_verified,
+            firebase,
+        } = serde_json::from_str(payload).ok()?;
         let provider = firebase.and_then(|it| it.sign_in_provider);
         if cnf.or(events).is_some()
             || self.refuses_as_anonymous(&is_anonymous, provider.as_ref().map(|it| &*it.0))
@@ -150,10 +162,8 @@ impl ClaimsPolicy {
         let is_accepted = (self.issuers.is_empty() || iss.is_some_and(is_issuer))
             && has_audience
             && (self.rules.is_empty() || serde_json::from_str(payload).is_ok_and(meets_rules));
-        // `jsonwebtoken` refuses an `exp` beyond 64 bits.
-        VerifiedClaims::new(&sub, &nbf, &exp)
-            .ok()
-            .filter(|claims| is_accepted && claims.expires_at.0 < u64::MAX)
+        is_accepted
+            .then(|| IdentifyingClaims { sub, nbf, exp, email, email_verified }.check(self.uses_email).ok())?
     }
 }
 
@@ -167,7 +177,7 @@ fn decode_payload(token: &[u8]) -> Option<Vec<u8>> {
 /// Raw claims, before type checking.
 pub(super) type Claims = Map<String, Value>;
 
-/// Subject and validity period of a token.
+/// Buyer and validity period of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct VerifiedClaims {
     pub(super) buyer: BuyerId,
@@ -176,40 +186,57 @@ pub(super) struct VerifiedClaims {
     pub(super) expires_at: UnixMillis,
 }
 
-impl VerifiedClaims {
-    fn new(sub: &Value, nbf: &Value, exp: &Value) -> Result<VerifiedClaims, JwtError> {
-        let invalid_claim = |name: &str| JwtError::InvalidClaim(name.to_owned());
-        let buyer = match sub {
+/// The claims that say whose token it is, and when. Decoding fails if one of them is repeated.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct IdentifyingClaims {
+    sub: Value,
+    nbf: Value,
+    exp: Value,
+    email: Value,
+    email_verified: Value,
+}
+
+impl IdentifyingClaims {
+    pub(super) fn of_token(token: &[u8]) -> Option<IdentifyingClaims> {
+        serde_json::from_slice(&decode_payload(token)?).ok()
+    }
+
+    pub(super) fn subject(&self) -> Result<BuyerId, JwtError> {
+        let subject = match &self.sub {
             Value::String(text) => BuyerId::new(text),
             // A float could have lost digits, and so name another buyer.
             Value::Number(number) if !number.is_f64() => BuyerId::new(&number.to_string()),
-            _ => return Err(invalid_claim("sub")),
+            _ => return Err(JwtError::InvalidClaim("sub".to_owned())),
         };
-        let not_before = match nbf {
-            Value::Null => UnixMillis(0),
-            nbf => parse_numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
-        };
-        Ok(VerifiedClaims {
-            buyer: buyer.map_err(|_| JwtError::InvalidSubject)?,
-            not_before,
-            expires_at: parse_numeric_date(exp).ok_or_else(|| invalid_claim("exp"))?,
-        })
+        subject.map_err(|_| JwtError::InvalidSubject)
     }
 
-    /// Reads the claims of a token that has already passed every check. Returns `None` if one of them is repeated.
-    pub(super) fn of_verified_token(token: &[u8]) -> Option<VerifiedClaims> {
-        #[derive(Deserialize)]
-        struct Needed {
-            sub: Value,
-            #[serde(default)]
-            nbf: Value,
-            exp: Value,
+    /// Returns the id that a sign-in by email gives the address. Amazon Cognito can send the flag as text.
+    pub(super) fn verified_email(&self) -> Option<BuyerId> {
+        let is_verified = self.email_verified == true || self.email_verified == "true";
+        Some(BuyerAddress::parse(self.email.as_str().filter(|_| is_verified)?)?.buyer.id)
+    }
+
+    pub(super) fn check(&self, uses_email: bool) -> Result<VerifiedClaims, JwtError> {
+        let time = |name: &str, value| {
+            parse_numeric_date(value).ok_or_else(|| JwtError::InvalidClaim(name.to_owned()))
+        };
+        let expires_at = time("exp", &self.exp)?;
+        let mut buyer = self.subject()?;
+        if uses_email {
+            if buyer.is_erased() || buyer.email_address().is_some() {
+                return Err(JwtError::ReservedSubject);
+            }
+            buyer = self.verified_email().unwrap_or(buyer);
         }
 
-        let Needed { sub, nbf, exp } = serde_json::from_slice(&decode_payload(token)?).ok()?;
-        VerifiedClaims::new(&sub, &nbf, &exp).ok()
+        let not_before = if self.nbf.is_null() { UnixMillis(0) } else { time("nbf", &self.nbf)? };
+        Ok(VerifiedClaims { buyer, not_before, expires_at })
     }
+}
 
+impl VerifiedClaims {
     /// Returns the buyer if the token is valid at `now`, allowing `leeway` of clock skew.
     pub(super) fn validate_at(self, now: UnixMillis, leeway: Duration) -> Result<BuyerId, JwtError> {
         let leeway = u64::try_from(leeway.as_millis()).unwrap_or(u64::MAX);

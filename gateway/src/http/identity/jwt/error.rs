@@ -2,7 +2,6 @@
 
 use api_model::format_rfc3339;
 use engine::{BuyerId, UnixMillis};
-use jsonwebtoken::errors::{Error, ErrorKind};
 
 /// Reason for rejecting a JWT. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -10,7 +9,7 @@ pub enum JwtError {
     /// The token is not a JWT, or its algorithm is unknown (such as `none`).
     #[error(
         "the token is neither an API token of this cluster nor a JWT signed with HS256, RS256, PS256, \
-         ES256 or EdDSA"
+         ES256, EdDSA or Ed25519"
     )]
     Malformed,
     #[error("no key is configured for the JWT's `alg`")]
@@ -30,6 +29,10 @@ pub enum JwtError {
     InvalidClaim(String),
     #[error("the JWT's `sub` is the buyer id and must be {}", BuyerId::EXPECTED)]
     InvalidSubject,
+    #[error(
+        "the JWT's `sub` cannot be `[erased]` or start with `email:`, which is reserved for verified addresses"
+    )]
+    ReservedSubject,
     #[error("the JWT's `iss` is not an accepted issuer")]
     InvalidIssuer,
     #[error("the JWT's `aud` is not an accepted audience")]
@@ -55,20 +58,4 @@ pub enum JwtError {
 impl JwtError {
     pub(crate) const KEYS_UNAVAILABLE_MESSAGE: &str =
         "this node cannot get the JWT's key from the identity provider; the request had no effect";
-}
-
-impl From<Error> for JwtError {
-    fn from(error: Error) -> JwtError {
-        match error.into_kind() {
-            ErrorKind::InvalidSignature => JwtError::InvalidSignature,
-            ErrorKind::InvalidAlgorithm | ErrorKind::UnsupportedAlgorithm => JwtError::NoKeyForAlgorithm,
-            ErrorKind::MissingRequiredClaim(claim) | ErrorKind::InvalidClaimFormat(claim) => {
-                JwtError::InvalidClaim(claim)
-            }
-            ErrorKind::InvalidIssuer => JwtError::InvalidIssuer,
-            ErrorKind::InvalidAudience => JwtError::InvalidAudience,
-            ErrorKind::Json(_) => JwtError::MalformedClaims,
-            _ => JwtError::Malformed,
-        }
-    }
 }

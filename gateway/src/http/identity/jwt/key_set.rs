@@ -1,12 +1,13 @@
 //! The set of JWT verification keys, and key selection for a token.
 
+use jsonwebtoken::Algorithm;
 use jsonwebtoken::jwk::Jwk;
-use jsonwebtoken::{Algorithm, Header};
 use rustls_pki_types::pem::{PemObject, SectionKind};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::error::JwtError;
+use super::header::Header;
 use super::key::{KeyError, VerificationKey};
 
 /// The supported algorithms whose keys an identity provider can publish.
@@ -129,8 +130,13 @@ fn parse_jwks(keys: &[Value]) -> Result<ParsedKeys, KeyError> {
     if keys.iter().any(|key| !key["d"].is_null()) {
         return Err(KeyError::PrivateKey);
     }
-    let parse =
-        |(position, key)| VerificationKey::from_jwk(&Jwk::deserialize(key).ok()?, position).transpose();
+    let parse = |(position, key): (usize, &Value)| {
+        let mut key = key.clone();
+        if key["alg"] == "Ed25519" {
+            key["alg"] = "EdDSA".into();
+        }
+        VerificationKey::from_jwk(&Jwk::deserialize(key).ok()?, position).transpose()
+    };
     Ok((1..).zip(keys).filter_map(parse).collect())
 }
 

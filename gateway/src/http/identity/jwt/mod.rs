@@ -10,6 +10,7 @@ mod claims;
 mod crypto;
 mod error;
 mod fetch_schedule;
+mod header;
 mod key;
 mod key_file;
 mod key_set;

@@ -6,13 +6,13 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use engine::{BuyerId, UnixMillis};
-use jsonwebtoken::{Algorithm, Header, Validation, decode, decode_header};
 
 use super::cache::{TokenDigest, VerifiedTokenCache};
-use super::claims::{Claims, ClaimsPolicy, VerifiedClaims};
+use super::claims::{ClaimsPolicy, IdentifyingClaims, VerifiedClaims};
 use super::crypto;
 use super::error::JwtError;
 use super::fetch_schedule::FetchSchedule;
+use super::header::Header;
 use super::key_set::{KeySet, PUBLIC_KEY_ALGORITHMS};
 use crate::http::limits::signature_line;
 
@@ -28,8 +28,6 @@ pub struct JwtVerifier(Arc<VerifierInner>);
 
 struct VerifierInner {
     policy: ClaimsPolicy,
-    /// The library's form of `policy`, for each algorithm that a key can have.
-    validations: Vec<Validation>,
     key_state: RwLock<Arc<KeyState>>,
     /// `None` if the keys do not come from an identity provider.
     fetch_schedule: Option<FetchSchedule>,
@@ -68,9 +66,7 @@ impl JwtVerifier {
 
     fn build(policy: ClaimsPolicy, keys: KeySet, fetch_schedule: Option<FetchSchedule>) -> JwtVerifier {
         crypto::install_provider();
-        let algorithms = PUBLIC_KEY_ALGORITHMS.into_iter().chain([Algorithm::HS256]);
         JwtVerifier(Arc::new(VerifierInner {
-            validations: algorithms.map(|algorithm| policy.build_validation(algorithm)).collect(),
             policy,
             key_state: RwLock::new(KeyState::new(keys, VerifiedTokenCache::new())),
             fetch_schedule,
@@ -95,7 +91,7 @@ impl JwtVerifier {
     pub(crate) fn fetch_missing_key(&self, token: &[u8]) -> Option<impl Future<Output = ()> + Send + use<>> {
         let schedule = self.0.fetch_schedule.as_ref()?;
         let state = self.0.key_state.read().unwrap_or_else(PoisonError::into_inner);
-        if state.has_known_header(token) || !state.lacks_public_key(&decode_header(token).ok()?) {
+        if state.has_known_header(token) || !state.lacks_public_key(&Header::of_token(token).ok()?) {
             return None;
         }
         schedule.request_fetch()
@@ -123,6 +119,17 @@ impl JwtVerifier {
         self.0.policy.defers_signatures
     }
 
+    #[inline]
+    pub(crate) fn uses_email(&self) -> bool {
+        self.0.policy.uses_email
+    }
+
+    /// Returns the `sub` of `token` and the id of its verified address, without checking anything.
+    pub(crate) fn ids(token: &[u8]) -> Option<(BuyerId, Option<BuyerId>)> {
+        let claims = IdentifyingClaims::of_token(token)?;
+        Some((claims.subject().ok()?, claims.verified_email()))
+    }
+
     /// Makes all checks of [`JwtVerifier::verify`] except that of the signature, and returns the buyer whom the token
     /// names. If the result is `None`, only `verify` can tell whether and why the token is invalid.
     pub(crate) fn read(&self, token: &[u8], now: UnixMillis) -> Option<(BuyerId, ReadToken)> {
@@ -131,8 +138,7 @@ impl JwtVerifier {
 
         let state = self.0.key_state.read().unwrap_or_else(PoisonError::into_inner);
         if !state.has_known_header(token) {
-            let header =
-                decode_header(token).ok().filter(|it| it.crit.is_none() && !has_other_purpose(it))?;
+            let header = Header::of_token(token).ok().filter(|it| !it.has_other_purpose)?;
             state.keys.candidate_keys(&header).ok()?;
             state.remember_header(token, &header, UNVERIFIED_HEADERS_MAX);
         }
@@ -152,26 +158,26 @@ impl JwtVerifier {
     pub fn verify(&self, token: &[u8], now: UnixMillis) -> Result<BuyerId, JwtError> {
         let state = Arc::clone(&self.0.key_state.read().unwrap_or_else(PoisonError::into_inner));
         let digest = state.cache.digest(token);
-        let claims =
-            match state.cache.contains(digest).then(|| VerifiedClaims::of_verified_token(token)).flatten() {
-                Some(claims) => claims,
-                None => {
-                    let header = match state.known_header(token) {
-                        Some(header) => Cow::Borrowed(header),
-                        None => Cow::Owned(decode_header(token).map_err(|_| JwtError::Malformed)?),
-                    };
-                    let are_keys_outdated =
-                        self.0.fetch_schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
-                    if are_keys_outdated && state.lacks_public_key(&header) {
-                        return Err(JwtError::KeysUnavailable);
-                    }
-                    signature_line::count_check();
-                    let claims = state.verify(token, &header, &self.0)?;
-                    state.remember_header(token, &header, KNOWN_HEADERS_MAX);
-                    state.cache.insert(digest, claims.expires_at, now);
-                    claims
+        let claims = match state.cache.contains(digest).then(|| IdentifyingClaims::of_token(token)).flatten()
+        {
+            Some(claims) => claims.check(self.uses_email())?,
+            None => {
+                let header = match state.known_header(token) {
+                    Some(header) => Cow::Borrowed(header),
+                    None => Cow::Owned(Header::of_token(token)?),
+                };
+                let are_keys_outdated =
+                    self.0.fetch_schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
+                if are_keys_outdated && state.lacks_public_key(&header) {
+                    return Err(JwtError::KeysUnavailable);
                 }
-            };
+                signature_line::count_check();
+                let claims = state.verify(token, &header, &self.0.policy)?;
+                state.remember_header(token, &header, KNOWN_HEADERS_MAX);
+                state.cache.insert(digest, claims.expires_at, now);
+                claims
+            }
+        };
         claims.validate_at(now, self.0.policy.leeway)
     }
 }
@@ -208,31 +214,21 @@ impl KeyState {
         &self,
         token: &[u8],
         header: &Header,
-        VerifierInner { policy, validations, .. }: &VerifierInner,
+        policy: &ClaimsPolicy,
     ) -> Result<VerifiedClaims, JwtError> {
-        let validation = validations.iter().find(|validation| validation.algorithms == [header.alg]);
-        let validation = validation.ok_or(JwtError::NoKeyForAlgorithm)?;
+        let parts = str::from_utf8(token).ok().and_then(|token| token.rsplit_once('.'));
+        let (signed, signature) = parts.ok_or(JwtError::Malformed)?;
 
-        let mut last_error = JwtError::UnknownKey;
         for key in self.keys.candidate_keys(header)? {
-            match decode::<Claims>(token, &key.decoding_key, validation) {
-                Ok(_) if has_other_purpose(header) => return Err(JwtError::OtherPurpose),
-                Ok(token) => return policy.verify_claims(&token.claims),
-                Err(error) => last_error = error.into(),
-            }
-            if last_error != JwtError::InvalidSignature {
-                break;
+            let result =
+                jsonwebtoken::crypto::verify(signature, signed.as_bytes(), &key.decoding_key, header.alg);
+            if result.map_err(|_| JwtError::Malformed)? {
+                let claims = policy.verify_claims(token)?;
+                return if header.has_other_purpose { Err(JwtError::OtherPurpose) } else { Ok(claims) };
             }
         }
-        Err(last_error)
+        Err(JwtError::InvalidSignature)
     }
-}
-
-/// A token for a special purpose declares it in a type such as `logout+jwt` (RFC 8725, section 3.11).
-fn has_other_purpose(header: &Header) -> bool {
-    let media_type = header.typ.as_deref().unwrap_or_default().to_ascii_lowercase();
-    let purpose = media_type.trim_start_matches("application/").split_once('+');
-    purpose.is_some_and(|(purpose, _)| !matches!(purpose, "at" | "id_token"))
 }
 
 /// Omits the keys.

@@ -1,15 +1,19 @@
 //! Replaces the bytes in a compressed header block (RFC 7541) for which h2 would close the connection.
 //!
-//! Proxies pass on a URL that is not UTF-8, and some pass on control characters in a header's value. A replacement keeps
-//! the value's length, so that the proxy's table of headers and h2's table evict the same entries.
+//! Proxies pass on a URL that is not UTF-8, and some pass on control characters in a header's value, or a name such as
+//! `x[y]`. A replacement keeps the length, so that the proxy's table of headers and h2's table evict the same entries.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
+
+use axum::http::HeaderName;
 
 /// It is UTF-8 but no part of a URL, so h2 resets the request's stream.
 const URL_REPLACEMENT: u8 = 0x7f;
 /// A header's value may have it, but is then no text, and no route accepts it as one.
 const VALUE_REPLACEMENT: u8 = 0xff;
+/// A header's name may have it, but none that a route reads does. The header is thus ignored.
+const NAME_REPLACEMENT: u8 = b'~';
 /// The entries of the static table that are pseudo-headers of a request. Encoders name them by these.
 const PSEUDO_HEADER_INDEX_MAX: usize = 7;
 const HUFFMAN_FLAG: u8 = 0x80;
@@ -59,7 +63,14 @@ struct Literal<'b> {
 /// Returns `None` if the block needs no repair, or is malformed.
 pub(super) fn repair(block: &[u8]) -> Option<Vec<u8>> {
     let mut repaired = Vec::new();
-    let mut uncopied = block;
+    let mut copied_len = 0;
+    // Replaces the literal that begins at the suffix `start` of the block, and ends at the suffix `rest`.
+    let mut replace = |start: &[u8], rest: &[u8], literal: &[u8]| {
+        repaired.extend(&block[copied_len..block.len() - start.len()]);
+        put_length(&mut repaired, literal.len());
+        repaired.extend(literal);
+        copied_len = block.len() - rest.len();
+    };
     let mut rest = block;
 
     while let Some(&first) = rest.first() {
@@ -74,23 +85,31 @@ pub(super) fn repair(block: &[u8]) -> Option<Vec<u8>> {
             continue;
         }
 
-        let name = if index == 0 { Some(Literal::take(&mut rest)?) } else { None };
-        let before_value = &uncopied[..uncopied.len() - rest.len()];
-        let value = Literal::take(&mut rest)?;
-        if value.is_printable() {
-            continue;
+        let mut is_pseudo = index <= PSEUDO_HEADER_INDEX_MAX;
+        if index == 0 {
+            let start = rest;
+            let name = Literal::take(&mut rest)?.decode();
+            is_pseudo = name.starts_with(b":");
+            if !is_pseudo && !name.is_empty() && HeaderName::from_lowercase(&name).is_err() {
+                replace(start, rest, &repair_name(&name));
+            }
         }
 
-        let is_pseudo = name.map_or(index <= PSEUDO_HEADER_INDEX_MAX, |name| name.decode().starts_with(b":"));
-        if let Some(value) = repair_value(&value.decode(), is_pseudo) {
-            repaired.extend(before_value);
-            put_length(&mut repaired, value.len());
-            repaired.extend(value);
-            uncopied = rest;
+        let start = rest;
+        let value = Literal::take(&mut rest)?;
+        if !value.is_printable()
+            && let Some(value) = repair_value(&value.decode(), is_pseudo)
+        {
+            replace(start, rest, &value);
         }
     }
 
-    (!repaired.is_empty()).then(|| [&repaired, uncopied].concat())
+    (!repaired.is_empty()).then(|| [&repaired, &block[copied_len..]].concat())
+}
+
+fn repair_name(name: &[u8]) -> Vec<u8> {
+    let repair = |&byte| if HeaderName::from_lowercase(&[byte]).is_ok() { byte } else { NAME_REPLACEMENT };
+    name.iter().map(repair).collect()
 }
 
 fn repair_value(value: &[u8], is_pseudo: bool) -> Option<Vec<u8>> {
@@ -236,6 +255,16 @@ mod tests {
             repair(b"\0\x05:path\x01\xe9\0\x01a\x01\xe9"),
             Some(b"\0\x05:path\x01\x7f\0\x01a\x01\xe9".to_vec())
         );
+    }
+
+    #[test]
+    fn name_keeps_its_length() {
+        for is_huffman in [false, true] {
+            let block = |name: &[u8], is_huffman| [&field(0x40, name, is_huffman)[..], b"\x01v\x82"].concat();
+
+            assert_eq!(repair(&block(b"x-y", is_huffman)), None);
+            assert_eq!(repair(&block(b"x[Y] \xe9", is_huffman)), Some(block(b"x~~~~~", false)));
+        }
     }
 
     proptest! {

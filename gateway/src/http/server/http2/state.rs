@@ -76,11 +76,23 @@ impl Http2ConnectionState {
     }
 
     /// Returns between one and two `period`s after the last request.
-    pub(crate) async fn wait_for_period_without_requests(&self, period: Duration) {
+    pub(super) async fn wait_for_period_without_requests(&self, period: Duration) {
         loop {
             let count = self.busy_turn_count.load(Relaxed);
             sleep(period).await;
             if self.busy_turn_count.load(Relaxed) == count {
+                return;
+            }
+        }
+    }
+
+    /// Returns after a `period` without requests that starts and ends without an open event stream.
+    pub(crate) async fn wait_until_idle(&self, period: Duration) {
+        let has_stream = || Arc::strong_count(&self.sse_stream_refs) > 1;
+        loop {
+            let had_stream = has_stream();
+            self.wait_for_period_without_requests(period).await;
+            if !had_stream && !has_stream() {
                 return;
             }
         }

@@ -60,7 +60,7 @@ pub(super) fn sign(algorithm: &str, message: &[u8]) -> Vec<u8> {
                 EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key, &random).expect("a key");
             key.sign(&random, message).expect("signed").as_ref().to_vec()
         }
-        "EdDSA" => {
+        "EdDSA" | "Ed25519" => {
             let key = Ed25519KeyPair::from_pkcs8_maybe_unchecked(include_bytes!("keys/ed25519.pk8"));
             key.expect("a key").sign(message).as_ref().to_vec()
         }

@@ -55,6 +55,18 @@ fn each_algorithm_authenticates_buyer() {
     }
 }
 
+#[test]
+fn ed25519_is_another_name_of_eddsa() {
+    let renamed_keys = JWKS.replace(r#""crv": "Ed25519""#, r#""crv": "Ed25519", "alg": "Ed25519""#);
+    assert_ne!(renamed_keys, JWKS);
+    for keys in [JWKS, &renamed_keys] {
+        for algorithm in ["EdDSA", "Ed25519"] {
+            let token = issue_token(algorithm, &alice_claims());
+            assert_eq!(verify_with_keys(parse_key_set(keys), &token), Ok("alice".to_owned()));
+        }
+    }
+}
+
 /// Checks compatibility with another JWT library: PyJWT 2.15 signed the tokens in `keys/pyjwt.txt` with the
 /// test keys.
 #[test]

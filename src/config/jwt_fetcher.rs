@@ -5,21 +5,24 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gateway::jwt::{KeyError, KeyFile, KeySet};
-use http::header::{ACCEPT, USER_AGENT};
+use http::header::ACCEPT;
 use http::{StatusCode, Uri};
 use reqwest::{Client, Proxy};
+use rustls::pki_types::CertificateDer;
 use serde::Deserialize;
 
-use config::outbound_http;
-use config::{JwtKeyLocation, is_loopback_url, parse_key_url};
+use super::jwt::{JwtKeyLocation, is_loopback_url, parse_key_url};
+use super::outbound_http;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum FetchError {
+pub enum FetchError {
     #[error("{url}: {cause}")]
     Request { url: Uri, cause: String },
+    #[error("{0} has a certificate from an unknown CA; if that CA is yours, set `auth.jwt.ca`")]
+    UnknownCa(Uri),
     #[error("{url} responded with {status}; check the URL, which must not redirect")]
     Status { url: Uri, status: StatusCode },
     #[error("{0} is not an OpenID Connect discovery document; for a key set, use `auth.jwt.keys_url`")]
@@ -34,7 +37,7 @@ pub(super) enum FetchError {
     InvalidKeys { url: Uri, cause: KeyError },
 }
 
-pub(super) struct JwtKeyFetcher {
+pub struct JwtKeyFetcher {
     location: JwtKeyLocation,
     /// The issuers that a discovery document may name.
     allowed_issuers: Vec<String>,
@@ -51,13 +54,14 @@ struct DiscoveryDocument {
 }
 
 impl JwtKeyFetcher {
-    pub(super) fn new(
+    pub fn new(
         location: &JwtKeyLocation,
         issuers: &[String],
+        ca: &[CertificateDer<'static>],
         proxy: Option<&Proxy>,
     ) -> Result<JwtKeyFetcher, outbound_http::Error> {
         let (JwtKeyLocation::KeysUrl(url) | JwtKeyLocation::DiscoveryUrl(url)) = location;
-        let client = outbound_http::discovery_client(url, proxy)?;
+        let client = outbound_http::discovery_client(url, ca, proxy)?;
         Ok(JwtKeyFetcher {
             location: location.clone(),
             allowed_issuers: issuers.to_vec(),
@@ -68,7 +72,7 @@ impl JwtKeyFetcher {
 
     /// Fetches the keys. Returns `None` if they are unchanged, so that the caller does not replace them.
     /// Replacing the keys would empty the cache of verified JWTs.
-    pub(super) async fn fetch(&mut self) -> Result<Option<KeySet>, FetchError> {
+    pub async fn fetch(&mut self) -> Result<Option<KeySet>, FetchError> {
         let url = match &self.location {
             JwtKeyLocation::KeysUrl(url) => url.clone(),
             JwtKeyLocation::DiscoveryUrl(url) => self.discover_keys_url(url).await?,
@@ -100,11 +104,11 @@ impl JwtKeyFetcher {
 
     async fn get(&self, url: &Uri) -> Result<Bytes, FetchError> {
         let request = self.client.get(url.to_string()).timeout(REQUEST_TIMEOUT);
-        // Firewalls in front of identity providers often reject requests without a user agent.
-        let request = request.header(ACCEPT, "application/json").header(USER_AGENT, "flashsale");
+        let request = request.header(ACCEPT, "application/json");
         match outbound_http::send_with_response_limit(request, RESPONSE_BYTES_MAX).await {
             Ok((StatusCode::OK, body)) => Ok(body),
             Ok((status, _)) => Err(FetchError::Status { url: url.clone(), status }),
+            Err(cause) if cause.contains("UnknownIssuer") => Err(FetchError::UnknownCa(url.clone())),
             Err(cause) => Err(FetchError::Request { url: url.clone(), cause }),
         }
     }
@@ -139,7 +143,8 @@ mod tests {
             .route("/not-https", discovery_route("shop", base_url.replace("http", "ftp")));
         let server = tokio::spawn(axum::serve(listener, app).into_future());
         let url = |path: &str| format!("{base_url}{path}").parse().expect("a URL");
-        let fetcher = |location| JwtKeyFetcher::new(&location, &["shop".to_owned()], None).expect("a client");
+        let fetcher =
+            |location| JwtKeyFetcher::new(&location, &["shop".to_owned()], &[], None).expect("a client");
         for location in [JwtKeyLocation::KeysUrl(url("/keys")), JwtKeyLocation::DiscoveryUrl(url("/good"))] {
             let mut fetcher = fetcher(location);
             assert!(matches!(fetcher.fetch().await, Ok(Some(_))));
