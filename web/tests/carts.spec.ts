@@ -318,7 +318,7 @@ test("the page states and keeps the limit of a variant, an article or the sale",
     // The error was about another basket.
     await button(page, /^Remove.*S$/).click();
     await expect(page.getByRole("alert")).toBeHidden();
-    await cluster.call("PATCH", "/v1/products/merch.M", { stock: 0 });
+    await cluster.call("POST", "/v1/products/merch.M/stock-adjustments", { total: 0, reason: "damage" });
     await expect(page.getByText("To check out, remove what is no longer available")).toBeVisible();
     await expect(button(page, "Check out")).toBeHidden();
 

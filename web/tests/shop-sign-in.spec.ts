@@ -93,7 +93,7 @@ test("a waiting buyer stays signed in through renewals, a sleep and an outage", 
     await expect(signedIn(page)).toBeVisible();
     provider.isDown = false;
 
-    await shop.call("PATCH", "/v1/groups/tent/queue", { paused: false });
+    await shop.call("PATCH", "/v1/groups/tent/access", { paused: false });
     await button(page, "Buy now").click();
     await expect
         .poll(() => listAll(shop, "reservations", "tent"))

@@ -4,7 +4,9 @@ use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::containers::StorageSlot;
 use crate::types::account::{Account, AccountLink};
-use crate::types::limits::{ACCOUNT_LINK_RETENTION, ACCOUNT_LINKS_PER_SHARD, DUE_TIMERS_MAX};
+use crate::types::limits::{
+    ACCOUNT_ADDRESSES_MAX, ACCOUNT_LINK_RETENTION, ACCOUNT_LINKS_PER_SHARD, DUE_TIMERS_MAX,
+};
 use crate::types::{BuyerId, CommandSuccess, ConflictingStatus, InvalidField, Refusal, UnixMillis};
 
 pub(super) fn link(ctx: &mut ApplyContext<'_>, account: &Account) -> HandlerResult {
@@ -13,14 +15,11 @@ pub(super) fn link(ctx: &mut ApplyContext<'_>, account: &Account) -> HandlerResu
     let shard = &mut *ctx.shard;
     let hash_key = shard.hash_key.ok_or(Refusal::NotReady)?;
     let mut link = shard.resolve_account(account)?;
-    if link.kept_until == UnixMillis(0) && shard.accounts.len() >= ACCOUNT_LINKS_PER_SHARD as usize {
+    let is_new = shard.accounts.find(&hash_key, &account.group, &account.subject).is_none();
+    if is_new && shard.accounts.len() >= ACCOUNT_LINKS_PER_SHARD as usize {
         return Err(Refusal::ListFull { limit: ACCOUNT_LINKS_PER_SHARD });
     }
 
-    // Mail follows a changed address, but a buyer id must stay.
-    if !link.account.uses_email {
-        link.account.email = account.email.clone();
-    }
     link.kept_until = shard.now.after(ACCOUNT_LINK_RETENTION);
     shard.accounts.put(&hash_key, link.clone(), &mut shard.digest);
     Ok((CommandSuccess::Account(Box::new(link)), IdempotencyTarget::Admin))
@@ -34,24 +33,32 @@ impl Shard {
         if subject.is_erased() || subject.email_address().is_some() || email.email_address().is_none() {
             return Err(Refusal::Invalid(InvalidField::Buyer));
         }
-        let sale = self.sales.find(group).ok_or(Refusal::NotFound)?.number;
-
+        let sale = self.sales.find(group).ok_or(Refusal::NotFound)?;
         let stored = self.accounts.find(hash_key, group, subject).map(|slot| self.accounts.at(slot));
-        let uses_email = match stored {
-            Some(link) if link.account.uses_email || !self.only_email_takes_part(sale, account) => {
-                return Ok(link.clone());
-            }
-            // The person has left under `sub`, and has come back with a sign-in by email.
-            Some(_) => true,
-            None => {
-                self.only_email_takes_part(sale, account) || (*uses_email && !self.takes_part(sale, subject))
+
+        // With lanes, the address can have its units on another shard.
+        let has_lanes = self.products.has_lanes_in_group_of(sale.first_product);
+        let takes_part = |buyer| self.takes_part(sale.number, buyer);
+        let account = match stored.map(|link| &link.account) {
+            Some(old) if old.uses_email && (has_lanes || takes_part(&old.email)) => old.clone(),
+            _ if takes_part(subject) => Account { uses_email: false, ..account.clone() },
+            old => {
+                let uses_email = takes_part(email) || old.map_or(*uses_email, |old| old.uses_email);
+                Account { uses_email, ..account.clone() }
             }
         };
-        Ok(AccountLink { account: Account { uses_email, ..account.clone() }, kept_until: UnixMillis(0) })
-    }
 
-    fn only_email_takes_part(&self, sale: u32, account: &Account) -> bool {
-        self.takes_part(sale, &account.email) && !self.takes_part(sale, &account.subject)
+        let mut addresses = stored.map(|link| link.addresses.clone()).unwrap_or_default();
+        addresses.retain(|it| it != email);
+        addresses.push(email.clone());
+        if addresses.len() > ACCOUNT_ADDRESSES_MAX {
+            addresses.remove(usize::from(addresses[0] == account.email));
+        }
+        debug_assert!(addresses.contains(&account.email), "erasure and the index rely on the list");
+
+        let unchanged = stored.filter(|link| link.account == account && link.addresses == addresses);
+        let kept_until = unchanged.map_or(UnixMillis(0), |link| link.kept_until);
+        Ok(AccountLink { account, addresses, kept_until })
     }
 
     /// Returns whether the buyer has held or bought units of the sale, or has an entry in one of its lists.
@@ -76,22 +83,29 @@ impl Shard {
         let product = self.products.at(product);
         let (group, sale) = (product.id.group(), product.group_number);
 
+        let has_other_id = |link: &AccountLink| link.ids().any(|id| id != buyer && self.takes_part(sale, id));
         let is_unused_id = if buyer.email_address().is_some() {
-            let mut accounts = self.accounts.with_email(hash_key, group, buyer);
-            accounts.any(|account| !account.uses_email && self.takes_part(sale, &account.subject))
-                && !self.takes_part(sale, buyer)
+            self.accounts.with_email(hash_key, group, buyer).any(has_other_id)
         } else {
-            let slot = self.accounts.find(hash_key, group, buyer);
-            let account = slot.map(|slot| &self.accounts.at(slot).account);
-            account.is_some_and(|account| account.uses_email || self.only_email_takes_part(sale, account))
+            let link = self.accounts.find(hash_key, group, buyer).map(|slot| self.accounts.at(slot));
+            link.is_some_and(|link| link.account.uses_email || has_other_id(link))
         };
-        if is_unused_id { Err(Refusal::Conflict(ConflictingStatus::OtherBuyerId)) } else { Ok(()) }
+        if is_unused_id && !self.takes_part(sale, buyer) {
+            return Err(Refusal::Conflict(ConflictingStatus::OtherBuyerId));
+        }
+        Ok(())
     }
 
-    /// Returns the id of the verified address of a buyer who takes part under their `sub`.
-    pub fn linked_email(&self, group: &str, subject: &BuyerId) -> Option<BuyerId> {
-        let slot = self.accounts.find(self.hash_key.as_ref()?, group, subject)?;
-        Some(self.accounts.at(slot).account.email.clone())
+    /// Returns the id of the newest verified address of the account that takes part as `buyer`.
+    pub fn linked_email(&self, group: &str, buyer: &BuyerId) -> Option<BuyerId> {
+        let hash_key = self.hash_key.as_ref()?;
+        let by_subject = self.accounts.find(hash_key, group, buyer).map(|slot| self.accounts.at(slot));
+        let mut links = by_subject.into_iter().chain(self.accounts.with_email(hash_key, group, buyer));
+        let link = links.next()?;
+
+        // Mail about an address that several accounts have had must not go to one of them.
+        let is_own = by_subject.is_some() || (link.account.buyer() == buyer && links.next().is_none());
+        link.addresses.last().filter(|_| is_own).cloned()
     }
 
     /// Removes or renews a batch's share of the links that are due.
@@ -100,9 +114,9 @@ impl Shard {
             let due = self.accounts.first_to_end().filter(|&(time, _)| time <= self.now);
             let (Some((_, slot)), Some(hash_key)) = (due, self.hash_key) else { return };
 
-            let AccountLink { account, .. } = self.accounts.remove(&hash_key, slot, &mut self.digest);
-            if self.needs_link(&account) {
-                let link = AccountLink { account, kept_until: self.now.after(ACCOUNT_LINK_RETENTION) };
+            let link = self.accounts.remove(&hash_key, slot, &mut self.digest);
+            if self.needs_link(&link.account) {
+                let link = AccountLink { kept_until: self.now.after(ACCOUNT_LINK_RETENTION), ..link };
                 self.accounts.put(&hash_key, link, &mut self.digest);
             }
         }
@@ -124,7 +138,7 @@ impl Shard {
 
     /// Scans the links.
     pub(super) fn erase_account_links(&mut self, hash_key: &[u8; 16], buyer: &BuyerId) {
-        let has_buyer = |link: &AccountLink| link.account.subject == *buyer || link.account.email == *buyer;
+        let has_buyer = |link: &AccountLink| link.ids().any(|id| id == buyer);
         for slot in self.accounts.snapshot().slots_where(has_buyer) {
             self.accounts.remove(hash_key, slot, &mut self.digest);
         }

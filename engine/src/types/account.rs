@@ -26,7 +26,17 @@ impl Account {
 /// Says under which id an account takes part in a sale.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct AccountLink {
+    /// Its `email` is the buyer id, or else the newest address.
     pub account: Account,
-    /// The link ends then unless its buyer takes part in the sale. It is 0 for a link that is not stored.
+    /// The verified addresses that the account's tokens have had, with the newest last.
+    pub addresses: Vec<BuyerId>,
+    /// The link ends then unless its buyer takes part in the sale. It is 0 for a link that is not stored as it is.
     pub kept_until: UnixMillis,
+}
+
+impl AccountLink {
+    /// Iterates over the ids under which the person could take part.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &BuyerId> {
+        [&self.account.subject].into_iter().chain(&self.addresses)
+    }
 }

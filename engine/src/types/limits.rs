@@ -157,6 +157,8 @@ pub const GUESSES_PER_SIGN_IN: u8 = 5;
 pub const GUESSES_PER_ADDRESS: u8 = 10;
 /// Maximum links of accounts in all sales of a shard.
 pub const ACCOUNT_LINKS_PER_SHARD: u32 = ACCESS_ENTRIES_PER_SHARD;
+/// Maximum addresses that a link remembers. It forgets the oldest that is not its buyer id.
+pub const ACCOUNT_ADDRESSES_MAX: usize = 8;
 /// How often a link is checked. It ends if its buyer has no units and no entry in the sale then.
 pub const ACCOUNT_LINK_RETENTION: DurationMillis = DurationMillis::from_secs(7 * 24 * 3600);
 /// Maximum lines of a cart. Their quantities add up to at most [`QUANTITY_MAX`].

@@ -44,12 +44,11 @@ impl SaleAccount {
     pub(crate) fn query(&self) -> Query {
         Query::Account(Box::new(self.account.clone()))
     }
+}
 
-    /// Returns whether `link` can be relied on as it is.
-    pub(crate) fn is_settled_by(&self, link: &AccountLink) -> bool {
-        let has_address = link.account.uses_email || link.account.email == self.account.email;
-        has_address && link.kept_until > time::now().after(LINK_MARGIN)
-    }
+/// Returns whether `link` can be relied on as it is.
+pub(crate) fn is_settled(link: &AccountLink) -> bool {
+    link.kept_until > time::now().after(LINK_MARGIN)
 }
 
 impl HandlerContext {
@@ -77,8 +76,8 @@ impl HandlerContext {
             && self.authenticator.jwts_use_email()
             && self.authenticator.ids_in_jwt(headers).is_some();
         if lacks_address && !self.awaits_links(self.shard_of(product)) {
-            let detail = "this shop knows buyers by their email address, and the JWT has no valid `email` with \
-                          `email_verified`; verify the address, and get a new token";
+            let detail = "this shop knows buyers by their email address, and the JWT has no verified \
+                          `email` of ASCII characters; verify such an address, and get a new token";
             let reason = ProblemExtension::Reason(Box::new(("email_unverified".to_owned(), Vec::new())));
             return Err(Problem::new(ErrorCode::Forbidden, detail).with_extension(reason));
         }
@@ -98,7 +97,7 @@ impl HandlerContext {
     ) -> Option<AccountLink> {
         if self.awaits_links(sale.shard) {
             let account = Account { uses_email: false, ..sale.account.clone() };
-            return Some(AccountLink { account, kept_until: UnixMillis::NEVER });
+            return Some(AccountLink { account, addresses: Vec::new(), kept_until: UnixMillis::NEVER });
         }
         let response =
             with_deadline(deadline, self.backend.access.local_query(sale.shard, sale.query())).await;
@@ -121,7 +120,7 @@ impl HandlerContext {
         known: Option<AccountLink>,
         deadline: Instant,
     ) -> Result<BuyerId, Problem> {
-        if let Some(link) = known.filter(|link| sale.is_settled_by(link)) {
+        if let Some(link) = known.filter(is_settled) {
             return Ok(link.account.buyer().clone());
         }
 

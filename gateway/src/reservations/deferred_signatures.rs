@@ -20,6 +20,7 @@ use engine::view::ProductView;
 use engine::{BuyerId, LineRefusal, ProductStatus, Refusal, ShardId, UnixMillis};
 
 use super::steps::{AdmittedBuyerRequest, ReservationAttempt};
+use crate::handler::accounts::is_settled;
 use crate::handler::context::HandlerContext;
 use crate::http::header::Headers;
 use crate::http::idempotency::IdempotencyKey;
@@ -117,7 +118,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
         let known = context.read_link_nearby(&sale, deadline).await;
 
         // A crowd that gets nothing must not write a link for each of its buyers.
-        if let Some(link) = known.as_ref().filter(|link| !sale.is_settled_by(link)) {
+        if let Some(link) = known.as_ref().filter(|link| !is_settled(link)) {
             attempt.set_buyer(context, link.account.buyer().clone());
             let refusals = self.ask_shard(context, attempt, key, time::now(), deadline).await?;
             if let Some(refusal) = refusals.and_then(|it| it.decided) {

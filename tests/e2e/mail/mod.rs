@@ -437,4 +437,20 @@ async fn outage_shows_in_the_status_and_the_metrics_until_a_mail_leaves() {
     shop.smtp.set_faults(&[]);
     wait_for_failing(false).await;
     shop.smtp.wait_for_mail("ann@", "is your code").await;
+
+    shop.smtp.set_faults(&[("buyer", Fault::AtRecipient("554 5.7.1 Relay access denied"))]);
+    for number in 0..6 {
+        shop.sign_in(&format!("buyer{number}@example.org")).await;
+    }
+    wait_for_failing(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn outage_shows_before_the_first_mail() {
+    let mut shop = Shop::prepare(false).await;
+    shop.smtp.set_faults(&[("", Fault::AtRecipient("421 4.3.2 Service shutting down"))]);
+    shop.cluster.start_all().await;
+
+    let is_failing = async || shop.cluster.api.metric_sum(1, "flashsale_mail_failing", "").await == Some(1);
+    wait_until("mail is failing", TIMEOUT, is_failing).await;
 }

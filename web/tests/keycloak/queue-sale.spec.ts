@@ -81,12 +81,13 @@ test("a buyer waits through renewals, a key rotation and a leader kill, and pays
 
     // The tab sleeps until its token has run out, and the key changes meanwhile.
     const devTools = await page.context().newCDPSession(page);
-    await devTools.send("Emulation.setScriptExecutionDisabled", { value: true });
+    await devTools.send("Debugger.enable");
+    await devTools.send("Debugger.pause");
     const { id: parentId } = await keycloak.admin("GET", "/shop");
     const key = { name: "next", providerId: "rsa-generated", providerType: "org.keycloak.keys.KeyProvider" };
     await keycloak.admin("POST", "/shop/components", { ...key, parentId, config: { priority: ["200"] } });
     await expect.poll(Date.now, { timeout: 2000 * TOKEN_SECONDS }).toBeGreaterThan(first.exp * 1000);
-    await devTools.send("Emulation.setScriptExecutionDisabled", { value: false });
+    await devTools.send("Debugger.resume");
     await expect.poll(async () => (await storedToken(page)).kid, { timeout: 60_000 }).not.toBe(first.kid);
 
     const { shard } = (await shop.json("flashsale audit --product cap")).shards[0];

@@ -120,9 +120,9 @@ impl Shard {
     }
 
     pub(in crate::shard) fn has_entry_in_sale(&self, sale: u32, buyer: &BuyerId) -> bool {
-        self.access.non_empty_lists().any(|id| {
-            self.products.at(self.access.list(id).product).group_number == sale
-                && self.find_entry(id, buyer).is_some()
+        self.access.groups.get(&sale).is_some_and(|lists| {
+            let mut ids = lists.queue.iter().chain(&lists.draw).chain(lists.waitlists.values());
+            ids.any(|&id| self.access.index(id).len() > 0 && self.find_entry(id, buyer).is_some())
         })
     }
 

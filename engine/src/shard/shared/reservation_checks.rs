@@ -353,7 +353,8 @@ pub(in crate::shard) fn check_conflicts(
     has_charges: bool,
 ) -> Result<(), Refusal> {
     let command = attempt.reserve;
-    if shard.has_linked_accounts(product) {
+    // The lines of a cart are all in one sale.
+    if shard.has_linked_accounts(product) && shard.products.at(product).id == command.product {
         shard.check_own_id(product, &command.buyer)?;
     }
 

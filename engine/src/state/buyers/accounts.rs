@@ -56,9 +56,11 @@ impl Accounts {
         hash_key: &[u8; 16],
         group: &str,
         email: &str,
-    ) -> impl Iterator<Item = &Account> {
-        let accounts = slots(&self.by_email, key(hash_key, group, email)).map(|slot| &self.at(slot).account);
-        accounts.filter(move |account| *account.group == *group && *account.email == *email)
+    ) -> impl Iterator<Item = &AccountLink> {
+        let links = slots(&self.by_email, key(hash_key, group, email)).map(|slot| self.at(slot));
+        links.filter(move |link| {
+            *link.account.group == *group && link.addresses.iter().any(|it| **it == *email)
+        })
     }
 
     pub(crate) fn first_to_end(&self) -> Option<(UnixMillis, StorageSlot)> {
@@ -67,17 +69,18 @@ impl Accounts {
 
     /// Adds or replaces a link, and returns whether it replaced one.
     pub(crate) fn put(&mut self, hash_key: &[u8; 16], link: AccountLink, state_hash: &mut DigestSum) -> bool {
-        let Account { group, subject, email, .. } = &link.account;
+        let Account { group, subject, .. } = &link.account;
         let replaced =
             self.find(hash_key, group, subject).map(|slot| self.remove(hash_key, slot, state_hash));
 
-        let (subject, email) = (key(hash_key, group, subject), key(hash_key, group, email));
-        let kept_until = link.kept_until;
         state_hash.add(link_digest(&link));
         let slot = self.links.insert(link);
+        let AccountLink { account: Account { group, subject, .. }, addresses, kept_until } =
+            self.links.at(slot);
+        let subject = key(hash_key, group, subject);
         self.by_subject.insert((subject, slot));
-        self.by_email.insert((email, slot));
-        self.by_time.insert((kept_until, subject, slot));
+        self.by_email.extend(addresses.iter().map(|email| (key(hash_key, group, email), slot)));
+        self.by_time.insert((*kept_until, subject, slot));
         replaced.is_some()
     }
 
@@ -88,11 +91,13 @@ impl Accounts {
         state_hash: &mut DigestSum,
     ) -> AccountLink {
         let link = self.links.remove(slot).expect("an index has only slots of links");
-        let Account { group, subject, email, .. } = &link.account;
+        let Account { group, subject, .. } = &link.account;
 
         let subject = key(hash_key, group, subject);
         self.by_subject.remove(&(subject, slot));
-        self.by_email.remove(&(key(hash_key, group, email), slot));
+        for email in &link.addresses {
+            self.by_email.remove(&(key(hash_key, group, email), slot));
+        }
         self.by_time.remove(&(link.kept_until, subject, slot));
         state_hash.subtract(link_digest(&link));
         link

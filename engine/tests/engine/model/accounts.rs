@@ -23,7 +23,8 @@ enum Step {
 }
 
 struct Link {
-    address: u8,
+    /// The newest is last.
+    addresses: Vec<u8>,
     id: u8,
     kept_until: UnixMillis,
 }
@@ -63,9 +64,14 @@ fn run(steps: Vec<(Step, bool)>) {
                 });
                 let owned = [0, address].into_iter().find(|&id| owners.contains(&(person, id)));
                 let preferred = if prefers_email { address } else { 0 };
-                let linked = links.get(&person).map(|link| link.id);
-                let id = linked.filter(|&id| id != 0).or(owned).or(linked).unwrap_or(preferred);
-                links.insert(person, Link { address: if id == 0 { address } else { id }, id, kept_until });
+                let (linked, addresses) = links.remove(&person).map(|it| (it.id, it.addresses)).unzip();
+                let kept = linked.filter(|&id| id != 0 && owners.contains(&(person, id)));
+                let id = kept
+                    .or(owned)
+                    .or(linked.map(|id| if id == 0 { 0 } else { address }))
+                    .unwrap_or(preferred);
+                let others = addresses.into_iter().flatten().filter(|&it| it != address);
+                links.insert(person, Link { addresses: others.chain([address]).collect(), id, kept_until });
 
                 let read = subject.shard.query(&Query::Account(account.clone()));
                 for response in [read, subject.send(Command::LinkAccount(account))] {
@@ -74,12 +80,10 @@ fn run(steps: Vec<(Step, bool)>) {
                 }
             }
             Step::Buy { person, id } => {
-                let is_unused = links.get(&person).is_some_and(|link| match id {
-                    0 => {
-                        link.id != 0
-                            || (owners.contains(&(person, link.address)) && !owners.contains(&(person, 0)))
-                    }
-                    _ => link.id == 0 && link.address == id && owners.contains(&(person, 0)),
+                let is_unused = links.get(&person).is_some_and(|link| {
+                    let ids = [&[0], &link.addresses[..]].concat();
+                    let has_units = ids.iter().any(|&id| owners.contains(&(person, id)));
+                    ids.contains(&id) && (has_units || (id == 0 && link.id != 0))
                 });
                 match subject.send(Command::Reserve(reserve_one_unit(number, "x", &buyer(person, id)))) {
                     Ok(_) => assert!(!is_unused && owners.insert((person, id))),
@@ -91,7 +95,7 @@ fn run(steps: Vec<(Step, bool)>) {
             Step::Erase { person, id } => {
                 subject.send(Command::ForceEraseBuyer(buyer(person, id))).expect("accepted");
                 owners.remove(&(person, id));
-                links.retain(|&other, link| other != person || (id != 0 && id != link.address));
+                links.retain(|&other, link| other != person || (id != 0 && !link.addresses.contains(&id)));
             }
             Step::WaitDays(days) => {
                 subject.now = subject.now.after(DurationMillis::from_secs(days * 86_400));
@@ -107,7 +111,7 @@ fn run(steps: Vec<(Step, bool)>) {
         }
 
         for person in 0..3 {
-            let expected = links.get(&person).map(|link| buyer(person, link.address));
+            let expected = links.get(&person).map(|link| buyer(person, *link.addresses.last().expect("one")));
             assert_eq!(subject.shard.linked_email("x", &buyer(person, 0)), expected);
         }
         subject.end_step(reloads);

@@ -1,11 +1,12 @@
 //! Sends single mails at the configured rate, and counts their outcomes.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use config::{MailConfig, MailDestination};
-use engine::{OrderId, ShardId, UnixMillis};
+use engine::{OrderId, ShardId, UnixMillis, unkeyed_hash};
 use node::Node;
 use node::cluster::health::upkeep::Service;
 use prometheus_client::metrics::counter::Counter;
@@ -79,7 +80,9 @@ pub(super) struct Mailer {
     pacer: Pacer,
     node: Weak<Node>,
     refusals_in_a_row: AtomicU32,
-    last_contact: Mutex<Instant>,
+    /// The hashes of the recipients whose sign-in mail was refused for an unclear cause since the last mail left.
+    refused_sign_ins: Mutex<BTreeSet<u64>>,
+    last_contact: Mutex<Option<Instant>>,
     is_failing: Gauge,
     counts: Family<[(&'static str, &'static str); 2], Counter>,
 }
@@ -110,7 +113,8 @@ impl Mailer {
             pacer: Pacer::new(config.rate),
             node,
             refusals_in_a_row: AtomicU32::new(0),
-            last_contact: Mutex::new(Instant::now()),
+            refused_sign_ins: Mutex::default(),
+            last_contact: Mutex::default(),
             is_failing,
             counts,
         }
@@ -158,11 +162,12 @@ impl Mailer {
         let Err(error) = result else {
             self.count(letter.kind, "sent");
             self.refusals_in_a_row.store(0, Ordering::Relaxed);
+            self.refused_sign_ins().clear();
             self.report(None);
             return Ok(());
         };
 
-        // Anyone can cause sign-ins to bad addresses, so they say nothing about the server. Nor does one full mailbox.
+        // Anyone can cause sign-ins to bad addresses, so they must not hold up other mail. Nor must one full mailbox.
         let is_counted = channel != Channel::SignIn
             && match error {
                 SendError::Outage(_) => false,
@@ -182,15 +187,27 @@ impl Mailer {
             error => error,
         };
         self.count(letter.kind, "failed");
-        if matches!(error, SendError::Outage(_)) || self.refuses_everything() {
+        let is_outage = matches!(error, SendError::Outage(_));
+        if channel == Channel::SignIn && !is_outage && !self.seems_to_refuse() {
+            self.refused_sign_ins().insert(unkeyed_hash(&letter.mail.to.to_string()));
+        }
+        if is_outage || self.seems_to_refuse() {
             self.report(Some(&error));
         }
         Err(error)
     }
 
+    fn refused_sign_ins(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.refused_sign_ins.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn seems_to_refuse(&self) -> bool {
+        self.refuses_everything() || self.refused_sign_ins().len() > REFUSALS_IN_A_ROW_MAX as usize
+    }
+
     /// Shows in the status and the metrics whether the server takes mail.
     fn report(&self, error: Option<&SendError>) {
-        *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         self.is_failing.set(error.is_some().into());
         if let Some(node) = self.node.upgrade() {
             node.health.set_service_error(Service::Mail, error.map(SendError::to_string).as_deref());
@@ -205,8 +222,10 @@ impl Mailer {
             sleep(Duration::from_secs(1)).await;
             let interval =
                 if self.is_failing.get() > 0 { FAILING_CHECK_INTERVAL } else { IDLE_CHECK_INTERVAL };
-            if self.last_contact.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= interval {
-                // The check names the sender as the recipient, so a refusal says nothing about buyers' mail.
+            let last_contact = *self.last_contact.lock().unwrap_or_else(PoisonError::into_inner);
+
+            // The check names the sender as the recipient, so it cannot tell whether buyers' mail is refused.
+            if last_contact.is_none_or(|time| time.elapsed() >= interval) && !self.seems_to_refuse() {
                 let error = pools[Channel::Bulk as usize].check().await.err();
                 self.report(error.as_ref().filter(|error| matches!(error, SendError::Outage(_))));
             }
