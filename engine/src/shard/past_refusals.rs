@@ -161,7 +161,7 @@ impl Shard {
     /// Returns whether a waitlist can keep the product's free units from an attempt.
     fn may_owe_units(&self, product: StorageSlot) -> bool {
         let is_in_quota = self.products.at(product).quota_room.is_some();
-        self.waitlist_length(product) > 0 || (is_in_quota && self.waitlisted_count(product) > 0)
+        self.waitlist_length(product) > 0 || (is_in_quota && self.has_waitlisted(product))
     }
 
     /// Notes the room in a product's stock and quotas, just before it grows.

@@ -143,7 +143,7 @@ impl Shard {
     pub(super) fn is_same_article(&self, product: StorageSlot, other: StorageSlot) -> bool {
         match [product, other].map(|slot| &*self.products.at(slot).details.article) {
             _ if product == other => true,
-            [None, None] => self.products.iter_same_group(product).all(|it| it.details.article.is_none()),
+            [None, None] => !self.products.has_articles_in_group_of(product),
             [own, others] => own == others,
         }
     }

@@ -444,17 +444,26 @@ impl GroupId {
         products: &'a BTreeMap<ProductId, T>,
         after: Option<&ProductId>,
     ) -> impl Iterator<Item = &'a T> + use<'a, T> {
-        // A group's ids are not contiguous: `shoe-red` sorts between `shoe` and `shoe.42`.
-        let after = after.map_or("", |id| id);
-        let product_named_like_group = products.get(&**self).filter(|_| &**self > after);
-        let prefix = format!("{self}.");
-        let start =
-            if after < prefix.as_str() { Bound::Included(prefix.as_str()) } else { Bound::Excluded(after) };
-        let dotted_ids = products.range::<str, _>((start, Bound::Unbounded));
-        product_named_like_group
-            .into_iter()
-            .chain(dotted_ids.take_while(|(id, _)| id.group() == &**self).map(|(_, member)| member))
+        products_in_group(self, products, after)
     }
+}
+
+/// Like [`GroupId::products_in`].
+pub(crate) fn products_in_group<'a, T>(
+    group: &'a str,
+    products: &'a BTreeMap<ProductId, T>,
+    after: Option<&ProductId>,
+) -> impl Iterator<Item = &'a T> + use<'a, T> {
+    // A group's ids are not contiguous: `shoe-red` sorts between `shoe` and `shoe.42`.
+    let after = after.map_or("", |id| id);
+    let product_named_like_group = products.get(group).filter(|_| group > after);
+    let prefix = format!("{group}.");
+    let start =
+        if after < prefix.as_str() { Bound::Included(prefix.as_str()) } else { Bound::Excluded(after) };
+    let dotted_ids = products.range::<str, _>((start, Bound::Unbounded));
+    product_named_like_group
+        .into_iter()
+        .chain(dotted_ids.take_while(move |(id, _)| id.group() == group).map(|(_, member)| member))
 }
 
 /// Creates the product id with the same text as the group id.

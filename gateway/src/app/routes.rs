@@ -52,7 +52,7 @@ pub(crate) fn router(
     products::stock::declare_routes(&mut table);
     reservations::lists::declare_routes(&mut table);
     new_sale::declare_routes(&mut table);
-    groups::state::declare_routes(&mut table);
+    groups::list::declare_routes(&mut table);
     groups::changes::declare_routes(&mut table);
     groups::settings::declare_routes(&mut table);
     groups::report::declare_routes(&mut table);

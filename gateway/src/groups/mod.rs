@@ -2,6 +2,7 @@
 
 pub(crate) mod cancellation;
 pub(crate) mod changes;
+pub(crate) mod list;
 pub(crate) mod quotas;
 pub(crate) mod report;
 pub(crate) mod settings;

@@ -1,58 +1,19 @@
-//! The state and totals of one group's sale, and the list of all sales.
+//! The state and totals of one group's sale.
 
-use std::cmp::Ordering;
 use std::time::{Duration, Instant};
 
 use api_model::{
-    ApiEnum, CurrencyRevenueJson, ListPageJson, SaleJson, SaleOutlook, SaleState, SaleSummaryJson,
-    SaleTotalsJson, SetupWarning, StockTotalsJson, Word, api_enum, schemas, time_text,
+    CurrencyRevenueJson, SaleJson, SaleOutlook, SaleState, SaleTotalsJson, SetupWarning, StockTotalsJson,
+    Word, time_text,
 };
-use axum::http::StatusCode;
-use axum::response::Response;
-use engine::record_lists::fold_text;
 use engine::{GroupId, ProductId};
 
-use crate::backend_api::{ProductGroupTotals, SubmitError};
-use crate::handler::api_request::ApiRequest;
+use crate::backend_api::ProductGroupTotals;
 use crate::handler::context::{HandlerContext, with_deadline};
-use crate::handler::openapi::{AuthRequirement, ResponseObject, get, parameters};
-use crate::handler::responses::json_response;
-use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::handler::search::{self, ProductSearch};
-use crate::http::identity::Role;
-use crate::http::problem::Problem;
 use crate::http::time;
 
 /// How long a group's settings wait for its state. They need only the shard's leader, and this node may lag far behind.
 const STATE_WAIT_MAX: Duration = Duration::from_secs(1);
-
-#[derive(Clone, Copy)]
-enum SortOrder {
-    State,
-    Newest,
-    Title,
-}
-
-api_enum!(SortOrder { State => "state", Newest => "newest", Title => "title" });
-
-pub(crate) fn declare_routes(table: &mut RouteTable) {
-    get("/v1/groups", "list_groups", "List sales")
-        .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .description("Works without a quorum. The figures are about as old as those of the live statistics.")
-        .parameters([
-            search::groups_parameter(),
-            parameters::optional_query_parameter(
-                "sort",
-                schemas::enum_of::<SortOrder>(),
-                "The default, `state`, has running sales first, and then the newest. A sale whose state changes \
-                 between two pages can be missed, so use `newest` to read all.",
-            ),
-        ])
-        .list_response::<SaleSummaryJson>(schemas::product_group_id())
-        .register(table, RouteCategory::Operator, list_groups);
-}
-
-impl ResponseObject for SaleSummaryJson {}
 
 /// Returns totals that include every acknowledged change on the group's own shard, or `None` if that takes too long.
 pub(super) async fn read_totals(
@@ -113,11 +74,11 @@ fn setup_warnings(
     warnings.into_iter().filter(|&(_, applies)| applies).map(|(warning, _)| warning.into()).collect()
 }
 
-fn outlook(totals: &ProductGroupTotals) -> SaleOutlook {
+pub(super) fn outlook(totals: &ProductGroupTotals) -> SaleOutlook {
     totals.outlook.finish(totals.access.as_deref(), time::now())
 }
 
-fn totals_json(totals: &ProductGroupTotals) -> SaleTotalsJson {
+pub(super) fn totals_json(totals: &ProductGroupTotals) -> SaleTotalsJson {
     // Once the whole sale has ended, its available units are what is left over.
     let left_out = totals.unoffered_units + if totals.unended.all > 0 { totals.closed_units } else { 0 };
     let mut stock = totals.stock;
@@ -132,101 +93,5 @@ fn totals_json(totals: &ProductGroupTotals) -> SaleTotalsJson {
             totals.units_over_quota.map(|units| units.saturating_sub(left_out)),
         ),
         revenue: totals.sales.revenues().iter().map(CurrencyRevenueJson::from).collect(),
-    }
-}
-
-fn title_of(totals: &ProductGroupTotals) -> &str {
-    totals.title.as_deref().unwrap_or(&totals.first_product_name)
-}
-
-async fn list_groups(request: ApiRequest) -> Result<Response, Problem> {
-    let query = request.parse_query(&["limit", "after", "search", "sort"])?;
-    let limit = query.limit()?;
-    let after = query.after_cursor::<GroupId>()?;
-    let order = query.get("sort").map_or(Some(SortOrder::State), SortOrder::from_api_name);
-    let order = order.ok_or_else(|| Problem::invalid_field("sort", &SortOrder::describe_valid_names()))?;
-    let search = ProductSearch::parse(&request, &query)?;
-    let context = request.authorize()?;
-
-    let groups = with_deadline(request.deadline, context.backend.stats_source.groups()).await;
-    let groups = groups.ok_or(SubmitError::Unavailable)?;
-    // A catalog can have 100,000 groups.
-    let page = tokio::task::spawn_blocking(move || select_page(&groups, order, search, after, limit));
-    Ok(json_response(StatusCode::OK, &page.await.map_err(|_| Problem::internal())??))
-}
-
-/// A group's place in a list. What the order does not use is the same for all groups.
-struct SortKey<'a> {
-    state: Option<SaleState>,
-    title: String,
-    totals: &'a ProductGroupTotals,
-}
-
-impl SortKey<'_> {
-    fn new(totals: &ProductGroupTotals, order: SortOrder) -> SortKey<'_> {
-        SortKey {
-            state: matches!(order, SortOrder::State).then(|| outlook(totals).state),
-            title: if matches!(order, SortOrder::Title) {
-                fold_text(title_of(totals))
-            } else {
-                String::new()
-            },
-            totals,
-        }
-    }
-
-    fn compare(&self, other: &SortKey<'_>) -> Ordering {
-        (self.state, &self.title)
-            .cmp(&(other.state, &other.title))
-            .then(other.totals.created_at.cmp(&self.totals.created_at))
-            .then(self.totals.group.cmp(&other.totals.group))
-    }
-}
-
-fn select_page(
-    groups: &[ProductGroupTotals],
-    order: SortOrder,
-    search: Option<ProductSearch>,
-    after: Option<GroupId>,
-    limit: usize,
-) -> Result<ListPageJson<SaleSummaryJson>, Problem> {
-    let find_start = |after| {
-        let last = groups.iter().find(|totals| totals.group == after);
-        last.map(|last| SortKey::new(last, order))
-            .ok_or_else(|| Problem::invalid_field("after", "a group of this list"))
-    };
-    let start = after.map(find_start).transpose()?;
-
-    let is_found = |totals: &&ProductGroupTotals| {
-        let texts = [title_of(totals), &totals.first_product_name, &totals.group];
-        search.as_ref().is_none_or(|search| search.matches_any(texts))
-    };
-    let keys = groups.iter().filter(is_found).map(|totals| SortKey::new(totals, order));
-    let mut keys =
-        Vec::from_iter(keys.filter(|key| start.as_ref().is_none_or(|start| start.compare(key).is_lt())));
-    keys.sort_unstable_by(SortKey::compare);
-
-    let has_more = keys.len() > limit;
-    keys.truncate(limit);
-    Ok(ListPageJson::new(
-        &keys,
-        has_more,
-        |last| last.totals.group.to_string(),
-        |key| summary_json(key.totals),
-    ))
-}
-
-fn summary_json(totals: &ProductGroupTotals) -> SaleSummaryJson {
-    let SaleOutlook { state, is_paused, opens_at, closes_at } = outlook(totals);
-    SaleSummaryJson {
-        group: totals.group.to_string(),
-        title: title_of(totals).to_owned(),
-        mode: totals.access_mode().into(),
-        state: state.into(),
-        paused: is_paused,
-        created_at: time_text(totals.created_at),
-        opens_at: opens_at.map(time_text),
-        closes_at: closes_at.map(time_text),
-        totals: totals_json(totals),
     }
 }

@@ -6,6 +6,7 @@ mod cloud;
 mod fair_access;
 mod gate;
 mod granted_reservations;
+mod growth;
 mod history;
 mod instructions;
 mod kept_connections;
@@ -25,6 +26,7 @@ use clap::Subcommand;
 
 use crate::baselines;
 use crate::load::current_thread_runtime;
+use crate::nodes::RUNTIME;
 
 #[derive(Subcommand)]
 pub(crate) enum Scenario {
@@ -62,6 +64,8 @@ pub(crate) enum Scenario {
     Stall(fair_access::stall::Options),
     /// Measures how past orders affect a node's memory, restart time and order lists.
     History(history::Options),
+    /// Times commands and lists in a shop of a usual size, and in one of ten times that.
+    Growth(growth::Options),
     /// Counts the log entries per active visitor of a gate.
     Gate(gate::Options),
     #[command(flatten)]
@@ -98,6 +102,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
             current_thread_runtime().block_on(fair_access::stall::run(options, binary))
         }
         Scenario::History(options) => current_thread_runtime().block_on(history::run(options, binary)),
+        Scenario::Growth(options) => RUNTIME.block_on(growth::run(options, binary)).print(&options.run),
         Scenario::Gate(options) => gate::run(options, binary),
         Scenario::ScaleOut(scenario) => scale_out::run(scenario, binary),
         Scenario::Table(options) => return summary_table::run(options),

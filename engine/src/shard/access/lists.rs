@@ -120,11 +120,12 @@ impl Shard {
         let is_on_sale = self.now >= product.terms.opens_at && !product.is_paused() && !product.frozen;
         let is_quota_sold =
             self.has(Feature::QuotaSellOut) && product.quota_room.is_some_and(|room| room.unsold == 0);
+        let units_owed = self.units_owed(slot);
         let supply = if self.sale_ended_at(slot).is_some() {
             StockSupply::SaleEnded
         } else if !product.details.is_public() {
             StockSupply::SoldOut
-        } else if is_on_sale && !self.is_paused() && product.room().available > self.units_owed(slot) {
+        } else if is_on_sale && !self.is_paused() && product.room().available > units_owed {
             StockSupply::Available
         } else if (self.now < product.terms.opens_at && !is_quota_sold) || product.room().unsold > 0 {
             StockSupply::AvailableLater
@@ -132,6 +133,11 @@ impl Shard {
             StockSupply::SoldOut
         };
         let Some(group) = self.access.groups.get_mut(&product.group_number) else { return };
+        if units_owed > 0 {
+            group.owing_products.insert(slot);
+        } else {
+            group.owing_products.remove(&slot);
+        }
         if group.set_supply(slot, supply)
             && let Some(queue) = group.queue
         {
@@ -162,9 +168,17 @@ impl Shard {
 
     /// Counts the waiting entries on all waitlists of the product group. Skips products whose sale has ended.
     pub(in crate::shard) fn waitlisted_count(&self, product: StorageSlot) -> u64 {
-        let lists = self.waitlists_of_group(product).into_iter();
-        let still_on_sale = lists.filter(|&id| self.sale_ended_at(self.access.list(id).product).is_none());
-        still_on_sale.map(|id| u64::from(self.access.index(id).waiting.len())).sum()
+        self.waitlist_lengths(product).sum()
+    }
+
+    pub(in crate::shard) fn has_waitlisted(&self, product: StorageSlot) -> bool {
+        self.waitlist_lengths(product).any(|length| length > 0)
+    }
+
+    fn waitlist_lengths(&self, product: StorageSlot) -> impl Iterator<Item = u64> {
+        let lists = self.group_lists_of(product).into_iter().flat_map(|lists| &lists.waitlists);
+        let still_on_sale = lists.filter(|&(&product, _)| self.sale_ended_at(product).is_none());
+        still_on_sale.map(|(_, &id)| self.access.index(id).waiting.len().into())
     }
 
     pub(super) fn find_product(&self, product: &ProductId) -> Result<StorageSlot, Refusal> {

@@ -32,7 +32,7 @@ impl Shard {
     /// backlogged, since one batch of commands makes a limited number of them.
     pub(in crate::shard) fn unclaimed_units(&self, product: StorageSlot) -> u64 {
         // Overdue holds return their units bit by bit, and together these may be enough for a waiting buyer.
-        if self.has_overdue_holds() && self.waitlisted_count(product) > 0 {
+        if self.has_overdue_holds() && self.has_waitlisted(product) {
             return 0;
         }
 
@@ -78,10 +78,28 @@ impl Shard {
 
     /// Iterates over the next offer of each product of the group that is in a quota.
     fn quota_offers(&self, product: StorageSlot) -> impl Iterator<Item = (Waiter, StorageSlot)> {
-        let lists = self.group_lists_of(product).into_iter().flat_map(|lists| &lists.waitlists);
-        lists
-            .filter(|&(&product, _)| self.products.at(product).quota_room.is_some())
-            .filter_map(|(&product, &id)| Some((next_waiter_to_offer(self, self.access.list(id))?, product)))
+        let lists = self.group_lists_of(product);
+        let offer_of = move |product: StorageSlot| {
+            let &id = lists?.waitlists.get(&product)?;
+            self.products.at(product).quota_room?;
+            Some((next_waiter_to_offer(self, self.access.list(id))?, product))
+        };
+
+        // A sale can have thousands of waitlists. Besides those that owe units, only one that has just changed can have an offer.
+        let changed_lists = self.access.lists_to_reschedule.iter().filter_map(|&id| self.access.get_list(id));
+        let mut products = Vec::from_iter(changed_lists.map(|list| list.product));
+        products.extend(self.products.pending_access_rechecks());
+        products.extend(lists.into_iter().flat_map(|lists| &lists.owing_products));
+        products.sort_unstable();
+        products.dedup();
+        debug_assert!(
+            lists
+                .into_iter()
+                .flat_map(|lists| lists.waitlists.keys())
+                .all(|&it| products.binary_search(&it).is_ok() || offer_of(it).is_none()),
+            "no other waitlist has an offer"
+        );
+        products.into_iter().filter_map(offer_of)
     }
 
     pub(in crate::shard) fn waitlist_length(&self, product: StorageSlot) -> u64 {

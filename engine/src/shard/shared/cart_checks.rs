@@ -49,7 +49,7 @@ pub(in crate::shard) fn is_unlocked(shard: &Shard, request: &Reserve, product: S
     !details.extension.is_draft && code.is_some_and(|(_, set)| set.terms.unlocks.contains(id))
 }
 
-/// Returns whether the request's code lets it try `product` before the opening, if it can be used now.
+/// Returns whether the request's code lets it try the sale of `product` before the opening, if it can be used now.
 fn is_trial(shard: &Shard, request: &Reserve, product: StorageSlot) -> bool {
     let code = request.code().and_then(|hash| shard.find_code(request.product.group(), hash));
     code.is_some_and(|(_, set)| set.terms.extension.is_trial) && shard.is_unopened(product)
@@ -130,8 +130,9 @@ pub(in crate::shard) fn check_reservable(
 
     let mut claims = Claims::new();
     claims.extend(code.map(|(code, room)| LimitClaim { hash: index_hash(&code.hash), units: 1, room }));
+    let is_trial = is_trial(shard, request, first);
     for (index, &line) in lines.iter().enumerate() {
-        let opening = match is_trial(shard, request, line.0) {
+        let opening = match is_trial {
             true => checks::check_not_stopped(shard, shard.products.at(line.0)),
             false => checks::check_sale_open(shard, line.0),
         };
@@ -157,9 +158,9 @@ pub(in crate::shard) fn check_access(
     lines: &[(StorageSlot, u32)],
 ) -> Result<Option<(CodeUse, u64)>, Refusal> {
     let code = request.code().map(|hash| shard.find_code(request.product.group(), hash));
-    let needs_code = |&(slot, _): &(StorageSlot, u32)| {
-        *shard.products.at(slot).details.requires_code || is_trial(shard, request, slot)
-    };
+    let is_trial = lines.first().is_some_and(|&(slot, _)| is_trial(shard, request, slot));
+    let needs_code =
+        |&(slot, _): &(StorageSlot, u32)| is_trial || *shard.products.at(slot).details.requires_code;
 
     // A guess at a trial code must count as a wrong code. Behind a queue, it does anyway.
     let is_too_early = |&(slot, _): &(StorageSlot, u32)| {
@@ -216,6 +217,8 @@ fn claim_line(
 
     let mut room = checks::free_room(shard, product);
     let record = shard.products.at(product);
+    let can_owe = record.tracking.has_access_lists && record.quota_room.is_some();
+    let owed_units = if can_owe { shard.quota_units_owed(product) } else { 0 };
     for (claim, (_, quota)) in
         quota_claims(&shard.quotas, product, units).zip(shard.quotas.of_product(product))
     {
@@ -224,7 +227,6 @@ fn claim_line(
             continue;
         }
         let earlier_units = u64::from(add_claim(claims, claim));
-        let owed_units = if record.tracking.has_access_lists { shard.quota_units_owed(product) } else { 0 };
         room.available =
             room.available.min(quota.available.saturating_sub(earlier_units.saturating_add(owed_units)));
         room.unsold = room.unsold.min(quota.unsold.saturating_sub(earlier_units));

@@ -43,11 +43,10 @@ pub(in crate::shard) fn edit(ctx: &mut ApplyContext<'_>, slot: StorageSlot, edit
         return false;
     }
 
-    products.note_group_limit(products.at(slot).group_number, &edit.terms);
     products.clear_sale_timers(slot);
-    let product = products.mark_for_lane_sync_mut(slot);
+    products.mark_for_lane_sync_mut(slot);
     if is_revised {
-        product.revise(edit.terms, edit.details);
+        products.revise(slot, edit.terms, edit.details);
     }
     products.set_sale_timers(slot, ctx.shard.now);
     ctx.emit_product_event(slot);
@@ -82,8 +81,9 @@ pub(in crate::shard) fn copy_terms(shard: &mut Shard, slot: StorageSlot, source:
     let now = shard.now;
     let products = &mut shard.products;
     products.clear_sale_timers(slot);
-    let product = products.mark_changed_mut(slot);
-    product.revise(source.terms.clone(), source.details.clone());
+    products.mark_changed_mut(slot);
+    products.revise(slot, source.terms.clone(), source.details.clone());
+    let product = products.mark_digest_stale_mut(slot);
     product.revision = source.revision;
     product.paused = source.paused;
     product.archived |= source.archived;

@@ -117,6 +117,8 @@ pub(crate) struct ProductGroupLists {
     pub(crate) queue: Option<AccessListId>,
     pub(crate) draw: Option<AccessListId>,
     pub(crate) waitlists: BTreeMap<StorageSlot, AccessListId>,
+    /// The products whose free units were enough for a waiting buyer when their supply was last set.
+    pub(crate) owing_products: BTreeSet<StorageSlot>,
     /// The supply of each product in the group. The set is sorted, so the best supply is found without a
     /// scan.
     supplies: BTreeSet<(StockSupply, StorageSlot)>,

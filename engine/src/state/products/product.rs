@@ -14,6 +14,7 @@ use crate::lanes::whole_product_view;
 use crate::state::InvariantViolation;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::quota::QuotaRoom;
+use crate::types::text::products_in_group;
 use crate::types::view::ProductView;
 use crate::types::{
     ConflictingStatus, GroupId, OwnTerms, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms,
@@ -110,13 +111,6 @@ impl Product {
     pub(crate) fn with_details(self, details: ProductDetails) -> Product {
         let details = OmittedIfDefault(details);
         Product { catalog_digest: digest_of_catalog_data(&self.id, &self.terms, &details), details, ..self }
-    }
-
-    pub(crate) fn revise(&mut self, terms: SaleTerms, details: ProductDetails) {
-        self.details = OmittedIfDefault(details);
-        self.catalog_digest = digest_of_catalog_data(&self.id, &terms, &self.details);
-        self.terms = terms;
-        self.revision += 1;
     }
 
     /// Replaces the stock counters, but keeps the stock version. The caller gets the product from
@@ -283,6 +277,8 @@ pub(crate) struct Products {
     groups_with_lanes: BTreeSet<u32>,
     /// The groups in which a product may have [`SaleTerms::max_per_buyer_in_group`].
     groups_with_limits: BTreeSet<u32>,
+    /// The group and the slot of each product that names an article.
+    products_with_article: BTreeSet<(u32, StorageSlot)>,
     /// The products that changed and belong to a group in `groups_with_access_lists`. A change may let
     /// waiting buyers proceed, so the group's queue, draw or waitlist must be checked again.
     access_recheck_slots: Vec<StorageSlot>,
@@ -384,7 +380,6 @@ impl Products {
         product.id_hash = hashing::hash_text(hash_key, &product.id);
         product.group_number = sales.find_or_add(product.id.group(), self.next_slot());
         product.is_sale_paused = sales.at(product.group_number).schedule().is_paused;
-        self.note_group_limit(product.group_number, &product.terms);
         self.uppercase_ids.extend(Some(product.id.without_case()).filter(|id| **id != *product.id));
         let has_access_lists = self.groups_with_access_lists.contains(&product.group_number);
         product.tracking = ChangeTracking {
@@ -398,6 +393,7 @@ impl Products {
         let slot = self.records.insert(product);
         self.id_hash_index.insert(hash, slot);
         self.by_id.insert(id, slot);
+        self.index_terms(slot);
         self.stale_digest_slots.push(slot);
         self.unreported_slots.push(slot);
         self.access_recheck_slots.extend(has_access_lists.then_some(slot));
@@ -410,8 +406,30 @@ impl Products {
         self.by_id.contains_key(&*id) || self.uppercase_ids.contains(&id)
     }
 
-    pub(crate) fn note_group_limit(&mut self, group_number: u32, terms: &SaleTerms) {
+    /// Replaces a product's terms and details. The caller must mark it as changed.
+    pub(crate) fn revise(&mut self, slot: StorageSlot, terms: SaleTerms, details: ProductDetails) {
+        let product = self.records.at_mut(slot);
+        debug_assert!(product.tracking.is_digest_stale, "the state hash covers the terms");
+        product.details = OmittedIfDefault(details);
+        product.catalog_digest = digest_of_catalog_data(&product.id, &terms, &product.details);
+        product.terms = terms;
+        product.revision += 1;
+        self.index_terms(slot);
+    }
+
+    fn index_terms(&mut self, slot: StorageSlot) {
+        let Product { group_number, ref terms, ref details, .. } = *self.records.at(slot);
         self.groups_with_limits.extend(terms.max_per_buyer_in_group.and(Some(group_number)));
+        if details.article.is_some() {
+            self.products_with_article.insert((group_number, slot));
+        } else {
+            self.products_with_article.remove(&(group_number, slot));
+        }
+    }
+
+    pub(crate) fn has_articles_in_group_of(&self, slot: StorageSlot) -> bool {
+        let group = self.at(slot).group_number;
+        self.products_with_article.range((group, 0)..=(group, StorageSlot::MAX)).next().is_some()
     }
 
     /// Returns the highest limit over the group that one of its products has. A buyer who takes that product last
@@ -432,6 +450,10 @@ impl Products {
                 self.access_recheck_slots.push(member);
             }
         }
+    }
+
+    pub(crate) fn pending_access_rechecks(&self) -> &[StorageSlot] {
+        &self.access_recheck_slots
     }
 
     pub(crate) fn pop_access_recheck(&mut self) -> Option<StorageSlot> {
@@ -538,22 +560,19 @@ impl Products {
 
     /// Iterates over the products that share a group with the product in `slot`, including that product.
     pub(crate) fn iter_same_group(&self, slot: StorageSlot) -> impl Iterator<Item = &Product> {
-        self.same_group_slots(slot).into_iter().map(|slot| self.at(slot))
+        self.iter_same_group_slots(slot).map(|slot| self.at(slot))
     }
 
     pub(crate) fn same_group_slots(&self, slot: StorageSlot) -> Vec<StorageSlot> {
-        // If the product id starts with a dot, its group name is empty and not a valid `GroupId`. Scan all
-        // products in that case.
-        let group = GroupId::new(self.at(slot).id.group()).ok();
-        group.map_or_else(
-            || self.scan_group_slots(self.at(slot).group_number),
-            |group| self.group_slots(&group),
-        )
+        self.iter_same_group_slots(slot).collect()
     }
 
-    /// Returns the products of a group by scanning all products.
-    fn scan_group_slots(&self, group_number: u32) -> Vec<StorageSlot> {
-        self.snapshot().slots_where(|product| product.group_number == group_number)
+    fn iter_same_group_slots(&self, slot: StorageSlot) -> impl Iterator<Item = StorageSlot> {
+        // An id that starts with a dot has an empty group, which is not a valid `GroupId`.
+        let group = self.at(slot).id.group();
+        let by_id = (!group.is_empty()).then(|| products_in_group(group, &self.by_id, None).copied());
+        let by_slot = group.is_empty().then(|| self.snapshot().slots_where(|it| it.id.group().is_empty()));
+        by_id.into_iter().flatten().chain(by_slot.into_iter().flatten())
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Product> {
