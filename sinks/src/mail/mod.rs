@@ -19,7 +19,7 @@ pub use templates::{Content, Row, Templates};
 /// A mail that is ready to send.
 #[derive(Clone)]
 pub struct Mail {
-    to: Address,
+    pub to: Address,
     subject: String,
     text: String,
     html: String,

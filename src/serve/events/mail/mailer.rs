@@ -189,7 +189,7 @@ impl Mailer {
         self.count(letter.kind, "failed");
         let is_outage = matches!(error, SendError::Outage(_));
         if channel == Channel::SignIn && !is_outage && !self.seems_to_refuse() {
-            self.refused_sign_ins().insert(unkeyed_hash(&letter.mail.to.to_string()));
+            self.refused_sign_ins().insert(unkeyed_hash(letter.mail.to.as_ref()));
         }
         if is_outage || self.seems_to_refuse() {
             self.report(Some(&error));
