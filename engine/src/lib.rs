@@ -38,7 +38,7 @@ pub use types::{
     ProductName, ProductStatus, Proposal, ProviderErrorCode, ProviderEventId, ProviderRefundId, Query,
     QuotaName, Recovery, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms,
     SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, SignInId, SignInSecret, Sku, Stock,
-    SubmitError, UnixMillis, access, access_code, account, archive, cancellation, cart, command,
-    command_policy, exchange, lane, limits, marks, operator, quota, report, saga, sale, sign_in, storefront,
-    view,
+    SubmitError, UnixMillis, UnverifiedResult, access, access_code, account, archive, cancellation, cart,
+    command, command_policy, exchange, lane, limits, marks, operator, quota, report, saga, sale, sign_in,
+    storefront, view,
 };

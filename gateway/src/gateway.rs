@@ -96,6 +96,7 @@ impl Gateway {
             request_timeout: config.request_timeout,
             body_bytes_max: config.body_bytes_max,
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
+            stock_lines: Default::default(),
             import_permit: Arc::new(Semaphore::new(1)),
         });
 

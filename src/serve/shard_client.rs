@@ -9,7 +9,7 @@ use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
     BuyerId, CommandResult, KeyForCommand, KeyScope, KeyedAttempt, ProductFilter, ProductId, Query, Refusal,
-    ShardId, ShardResponse, SubmitError,
+    ShardId, ShardResponse, SubmitError, UnverifiedResult,
 };
 use futures_util::future::BoxFuture;
 use gateway::backend_api::{
@@ -42,9 +42,16 @@ impl NodeShardClient {
     }
 
     fn start_attempts(&self, submission: AttemptSubmission, count: usize) -> AttemptOptions {
-        let AttemptSubmission { shard, date_us, arrived_at, deadline, is_minimal } = submission;
+        let AttemptSubmission { shard, date_us, read_at_us, arrived_at, deadline, is_minimal } = submission;
         self.node.replicas.record_gateway_latency(shard, arrived_at.elapsed(), count);
-        AttemptOptions { shard, date_us: Some(date_us), deadline: deadline.into(), is_minimal, assign_ids }
+        AttemptOptions {
+            shard,
+            date_us: Some(date_us),
+            read_at_us,
+            deadline: deadline.into(),
+            is_minimal,
+            assign_ids,
+        }
     }
 }
 
@@ -82,16 +89,21 @@ impl ShardClient for NodeShardClient {
         self.node.router.attempt_all(attempts, options)
     }
 
-    fn can_refuse_unverified(&self, shard: ShardId, product: &ProductId) -> bool {
-        self.node.router.can_refuse_unverified(shard, product)
+    fn is_open_to_all(&self, shard: ShardId, product: &ProductId) -> Option<bool> {
+        self.node.router.is_open_to_all(shard, product)
+    }
+
+    fn knows_leader(&self, shard: ShardId) -> bool {
+        self.node.router.knows_leader(shard)
     }
 
     fn refuse_unverified(
         &self,
         attempt: KeyedAttempt,
         submission: AttemptSubmission,
-    ) -> BoxFuture<'_, Option<Refusal>> {
-        Box::pin(self.node.router.refuse_unverified(attempt, self.start_attempts(submission, 1)))
+    ) -> BoxFuture<'_, UnverifiedResult> {
+        let AttemptOptions { shard, deadline, .. } = self.start_attempts(submission, 1);
+        Box::pin(self.node.router.refuse_unverified(shard, attempt, deadline))
     }
 
     async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {

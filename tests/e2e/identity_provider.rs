@@ -10,6 +10,7 @@ use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use cluster::{ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, wait_until};
+use futures_util::future::join_all;
 use http::Method;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
 use serde_json::{Value, json};
@@ -171,7 +172,7 @@ async fn node_starts_without_identity_provider_and_keeps_keys_during_outage() {
 }
 
 #[tokio::test]
-async fn storage_nodes_defer_signatures_until_the_sale_has_a_queue() {
+async fn nodes_and_gateways_defer_signatures_until_the_sale_has_a_queue() {
     const GATEWAY: u64 = 4;
     let provider = IdentityProvider::start().await;
     let [key, forged, unknown] = ["key", "key", "unknown"].map(JwtSigningKey::generate);
@@ -185,9 +186,8 @@ async fn storage_nodes_defer_signatures_until_the_sale_has_a_queue() {
     let status =
         async |node, key, buyer| reserve_at(&cluster, node, key, &provider.claims(buyer)).await.status;
     wait_until("the unit is held", TIMEOUT, async || status(GATEWAY, &key, "anna").await == 201).await;
-    assert_eq!(status(GATEWAY, &forged, "ben").await, 401);
 
-    for node in NODE_IDS {
+    for node in NODE_IDS.into_iter().chain([GATEWAY]) {
         wait_until("the node skips a signature", TIMEOUT, async || {
             status(node, &forged, "ben").await == 409
                 && cluster.api.metric_sum(node, "flashsale_jwt_signatures_skipped_total", "").await > Some(0)
@@ -202,10 +202,59 @@ async fn storage_nodes_defer_signatures_until_the_sale_has_a_queue() {
     let queue = ApiRequest::new(Method::PUT, "/v1/groups/shoe/access").with_admin_token();
     let response = cluster.api.call(1, &queue.body(json!({ "mode": "queue", "max_active": 1 }))).await;
     assert!(response.is_success(), "{response:?}");
-    for node in NODE_IDS {
+    for node in NODE_IDS.into_iter().chain([GATEWAY]) {
         wait_until("the node verifies first", TIMEOUT, async || status(node, &forged, "ben").await == 401)
             .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn crowd_that_waits_through_a_kill_takes_exactly_the_stock() {
+    const STOCK: usize = 5;
+    let provider = IdentityProvider::start().await;
+    let [key, forged] = ["key", "key"].map(JwtSigningKey::generate);
+    provider.publish(Some(&key));
+    let mut cluster = prepare(&provider, "1h", ClusterSettings::light_load());
+    cluster.set_env("FLASHSALE__AUTH__JWT__DEFER_SIGNATURES", "true");
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", STOCK as u64)).await;
+    for node in NODE_IDS {
+        let is_ready = async || {
+            reserve_at(&cluster, node, &forged, &provider.claims("ben")).await.status == 401
+                && cluster
+                    .api
+                    .call(node, &ApiRequest::get("/v1/products/shoe").with_admin_token())
+                    .await
+                    .is_success()
+        };
+        wait_until("the node has the keys and the product", TIMEOUT, is_ready).await;
+    }
+
+    // Without a quorum, no attempt can end before all have arrived.
+    cluster.kill(&[2, 3]);
+    let requests = Vec::from_iter((0..80).map(|number| {
+        let signer = if number % 2 == 0 { &forged } else { &key };
+        let token = signer.sign(&provider.claims(&format!("buyer-{}", number / 2)));
+        ApiRequest::post(HOLDS).idempotency_key("k").body(json!({ "quantity": 1 })).bearer_token(token.leak())
+    }));
+    let api = cluster.api.clone();
+    let crowd = join_all(requests.iter().map(async |request| {
+        loop {
+            let status = api.call(1, request).await.status;
+            if status < 500 {
+                return status;
+            }
+        }
+    }));
+    let (statuses, ()) = tokio::join!(crowd, async {
+        let waits = async || api.metric_sum(1, "flashsale_jwt_attempts_waited_total", "").await > Some(20);
+        wait_until("attempts wait", TIMEOUT, waits).await;
+        cluster.start_and_wait(&[2]).await;
+    });
+
+    let count = |first, status| statuses[first..].iter().step_by(2).filter(|&&it| it == status).count();
+    assert_eq!((count(1, 201), count(1, 409)), (STOCK, 40 - STOCK), "{statuses:?}");
+    assert_eq!(count(0, 401) + count(0, 409), 40, "{statuses:?}");
 }
 
 async fn call_as(cluster: &Cluster, node: u64, token: String, path: &str, key: &str) -> ApiResponse {

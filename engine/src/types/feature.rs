@@ -217,6 +217,8 @@ features! {
         Exchanges,
         /// A sale remembers the buyer id and the verified address of an account at the identity provider.
         AccountLinks,
+        /// A node without a replica can have an attempt refused before it has checked the buyer's signature.
+        RemoteRefusals,
     }
 }
 

@@ -56,7 +56,7 @@ pub use idempotency::{
 };
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
-pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError};
+pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError, UnverifiedResult};
 pub use product::{
     InheritedTerms, OwnTerms, PaymentMode, ProductDetails, ProductDetailsExtension, ProductFilter,
     ProductStatus, SaleTerms, Stock,

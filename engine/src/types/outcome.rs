@@ -113,3 +113,13 @@ pub enum SubmitError {
     #[error("timed out waiting for a response; the request may have been executed")]
     OutcomeUnknown,
 }
+
+/// What a shard says about an attempt whose buyer has not been verified. Such an attempt is never executed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum UnverifiedResult {
+    Refused(Refusal),
+    /// The shard's state, the buyer or the key keeps the attempt from the crowd's refusal.
+    NotRefused,
+    /// The shard cannot say, for a cause that depends on neither the buyer nor the key.
+    Undecided,
+}

@@ -11,7 +11,7 @@ use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
     BuyerId, Command, CommandResult, Event, KeyForCommand, KeyedAttempt, ProductFilter, ProductId, Query,
-    Refusal, ReservationId, ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
+    Refusal, ReservationId, ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError, UnverifiedResult,
 };
 use futures_util::future::BoxFuture;
 
@@ -42,6 +42,8 @@ pub struct AttemptSubmission {
     pub shard: ShardId,
     /// See [`CommandSubmission::date_us`].
     pub date_us: u64,
+    /// When the request had been read whole, in the same clock, if it has waited since. That is its position after an election.
+    pub read_at_us: Option<u64>,
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,
@@ -87,16 +89,18 @@ pub trait ShardClient: Send + Sync + 'static {
         submission: AttemptSubmission,
     ) -> BoxFuture<'_, Vec<Result<CommandResult, SubmitError>>>;
 
-    /// Returns whether this node has a replica of `shard`, and the product's group has neither a queue nor a draw.
-    fn can_refuse_unverified(&self, shard: ShardId, product: &ProductId) -> bool;
+    /// Returns whether the product's group has neither a queue nor a draw. Only a node with a replica of `shard` knows that.
+    fn is_open_to_all(&self, shard: ShardId, product: &ProductId) -> Option<bool>;
+
+    fn knows_leader(&self, shard: ShardId) -> bool;
 
     /// Returns the attempt's refusal, if the shard can refuse it without executing anything. The refusal is as final as that
-    /// of [`ShardClient::submit_attempt`]. After `None`, the attempt may still be submitted.
+    /// of [`ShardClient::submit_attempt`]. After another result, the attempt may still be submitted.
     fn refuse_unverified(
         &self,
         attempt: KeyedAttempt,
         submission: AttemptSubmission,
-    ) -> BoxFuture<'_, Option<Refusal>>;
+    ) -> BoxFuture<'_, UnverifiedResult>;
 
     /// Like [`ShardClient::submit`], for a command that changes an order. It loads the order from the on-disk
     /// archive if necessary. It is a separate method so that the loading does not enlarge `submit`'s future.

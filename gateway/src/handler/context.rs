@@ -11,7 +11,7 @@ use engine::limits::PRODUCTS_PER_SHARD;
 use engine::view::ProductView;
 use engine::{
     Command, Feature, GroupId, KeyForCommand, KeyedAttempt, Language, ProductFilter, ProductId, Query,
-    Refusal, ScopedIdempotencyKey, ShardId, ShardResponse,
+    Refusal, ScopedIdempotencyKey, ShardId, ShardResponse, UnverifiedResult,
 };
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, try_join_all};
@@ -25,6 +25,7 @@ use super::download::Downloads;
 use super::group_status_cache::GroupStatusCache;
 use super::operator_change;
 use super::sale_page_config::SalePageConfig;
+use super::stock_line::StockLines;
 use super::storefront::LocalStorefront;
 use super::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use super::streams::StreamHub;
@@ -62,6 +63,7 @@ pub(crate) struct HandlerState {
     pub(crate) wrong_code_limit: Option<WrongCodeLimit>,
     pub(crate) decline_tracker: Option<DeclineTracker>,
     pub(crate) batch_capacity: BatchCapacity,
+    pub(crate) stock_lines: StockLines,
     pub(crate) challenge_enforcer: ChallengeEnforcer,
     pub(crate) metrics: Metrics,
     pub(crate) metrics_registry: Arc<Mutex<Registry>>,
@@ -253,9 +255,11 @@ impl HandlerContext {
         &self,
         shard: ShardId,
         attempt: KeyedAttempt,
+        read_at_us: Option<u64>,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
-        self.backend.shard_client.submit_attempt(attempt, self.attempt_submission(shard, deadline))
+        let submission = AttemptSubmission { read_at_us, ..self.attempt_submission(shard, deadline) };
+        self.backend.shard_client.submit_attempt(attempt, submission)
     }
 
     /// See [`ShardClient::refuse_unverified`](crate::backend_api::ShardClient::refuse_unverified).
@@ -264,10 +268,11 @@ impl HandlerContext {
         shard: ShardId,
         attempt: KeyedAttempt,
         deadline: Instant,
-    ) -> impl Future<Output = Option<Refusal>> {
+    ) -> impl Future<Output = UnverifiedResult> {
         let submission = self.attempt_submission(shard, deadline);
         let refusal = self.backend.shard_client.refuse_unverified(attempt, submission);
-        lazy_timer::timeout_at((deadline + DEADLINE_GRACE).into(), refusal).map(Option::flatten)
+        lazy_timer::timeout_at((deadline + DEADLINE_GRACE).into(), refusal)
+            .map(|result| result.unwrap_or(UnverifiedResult::Undecided))
     }
 
     /// Submits several attempts to one shard. Returns one result for each.
@@ -299,6 +304,7 @@ impl HandlerContext {
             shard,
             is_minimal: false,
             date_us: request_date_us(),
+            read_at_us: None,
             arrived_at: self.arrival_time(deadline),
             deadline,
         }

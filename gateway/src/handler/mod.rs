@@ -21,6 +21,7 @@ pub(crate) mod responses;
 pub(crate) mod route_table;
 pub(crate) mod sale_page_config;
 pub(crate) mod search;
+pub(crate) mod stock_line;
 pub(crate) mod storefront;
 pub(crate) mod stream_ticket;
 pub(crate) mod streams;

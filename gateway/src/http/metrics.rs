@@ -32,6 +32,7 @@ pub(crate) struct Metrics {
     webhook_outcomes: Family<OutcomeLabels, Counter>,
     bot_challenge_outcomes: Family<OutcomeLabels, Counter>,
     pub(crate) signatures_skipped: Counter,
+    pub(crate) attempts_waited: Counter,
     gate_visitors: Family<GateLabels, Gauge>,
     gate_arrivals: Family<GateNameLabels, Counter>,
     gate_entries: Family<GateNameLabels, Counter>,
@@ -113,6 +114,11 @@ impl Metrics {
             register_new(registry, "challenges", "Challenges issued and verified, by outcome");
         let signatures_skipped =
             register_new(registry, "jwt_signatures_skipped", "Attempts refused without a signature check");
+        let attempts_waited = register_new(
+            registry,
+            "jwt_attempts_waited",
+            "Attempts that waited for others to take the free units",
+        );
         let gate_visitors = register_new(registry, "gate_visitors", "Visitors of a gate, by status");
         let gate_arrivals = register_new(registry, "gate_arrivals", "Visitors who got a place or a pass");
         let gate_entries = register_new(registry, "gate_entries", "Passes that reached their visitors");
@@ -128,6 +134,7 @@ impl Metrics {
             webhook_outcomes,
             bot_challenge_outcomes,
             signatures_skipped,
+            attempts_waited,
             gate_visitors,
             gate_arrivals,
             gate_entries,

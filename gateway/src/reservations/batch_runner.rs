@@ -193,13 +193,8 @@ impl BatchRunner<'_> {
             {
                 let admitted =
                     AdmittedBuyerRequest::admit(self.context, *shard, Some(&buyer), self.client_ip);
-                let attempt = ReservationAttempt {
-                    shard: *shard,
-                    product: product.clone(),
-                    buyer,
-                    fields,
-                    kind: AttemptKind::Hold,
-                };
+                let attempt =
+                    ReservationAttempt::new(*shard, product.clone(), buyer, fields, AttemptKind::Hold);
                 match admitted.map(|admitted| admitted.suspicion_level) {
                     Ok(0) => {
                         by_shard.entry(*shard).or_insert_with(new_list).push(index, attempt, idempotency_key)
@@ -255,7 +250,7 @@ impl BatchRunner<'_> {
         let fields = fields.map_err(|problem| *problem)?;
         let idempotency_key = idempotency_key.map_err(|problem| *problem)?;
         let buyer = buyer.map_err(|problem| *problem)?;
-        let mut attempt = ReservationAttempt { shard, product, buyer, fields, kind: AttemptKind::Hold };
+        let mut attempt = ReservationAttempt::new(shard, product, buyer, fields, AttemptKind::Hold);
         attempt.trust_email_from_shop(self.context, || {
             self.role.is_some_and(|role| role.includes(Role::Service))
         });

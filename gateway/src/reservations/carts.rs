@@ -67,19 +67,16 @@ async fn submit_cart<'c>(
     let (product, fields) = ReservationFields::of_cart(request.parse_body::<CartBody>().await?, group)?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = caller.buyer?;
-    let mut attempt =
-        ReservationAttempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
+    let mut attempt = ReservationAttempt::new(admission.shard, product, buyer, fields, AttemptKind::Hold);
 
     if let Some(token) = caller.token {
         let ApiRequest { ref headers, deadline, .. } = *request;
-        let request = TokenAttempt { token, headers, attempt: &attempt, key: &key, deadline };
+        let request = TokenAttempt { token, headers, attempt: &mut attempt, key: &key, deadline };
         Box::pin(admission.refuse_or_verify(context, request)).await?;
     }
 
     let ReservationAttempt { product, buyer, fields, .. } = &attempt;
-    let more_lines = fields.extras.iter().flat_map(|extras| extras.more_lines.iter().flatten());
-    let lines: Vec<_> =
-        [(product, fields.quantity)].into_iter().chain(more_lines.map(|(id, units)| (id, *units))).collect();
+    let lines = Vec::from_iter(attempt.lines());
     check_total(context, &lines)?;
 
     let enforcer = &context.challenge_enforcer;

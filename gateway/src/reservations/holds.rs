@@ -123,12 +123,11 @@ pub(crate) async fn reserve(
         let limits = BodyLimits { bytes_max: context.body_bytes_max, deadline };
         let fields = ReservationFields::parse(&body::read(body, limits).await?)?;
         let key = IdempotencyKey::from_required_header(headers)?;
-        let mut attempt =
-            ReservationAttempt { shard, product, buyer: buyer?, fields, kind: AttemptKind::Hold };
+        let mut attempt = ReservationAttempt::new(shard, product, buyer?, fields, AttemptKind::Hold);
 
         // These steps are boxed, so that they do not enlarge the future of other attempts.
         if let Some(token) = token {
-            let request = TokenAttempt { token, headers, attempt: &attempt, key: &key, deadline };
+            let request = TokenAttempt { token, headers, attempt: &mut attempt, key: &key, deadline };
             Box::pin(admission.refuse_or_verify(context, request)).await?;
         }
         if context.challenge_enforcer.is_required(&attempt.product, admission.suspicion_level) {

@@ -81,12 +81,11 @@ async fn submit_purchase<'c>(
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = caller.buyer?;
     let kind = attempt_kind(context, &request.headers, &product, &buyer, card)?;
-    let mut attempt =
-        ReservationAttempt { shard: admission.shard, product, buyer, fields: reservation_fields, kind };
+    let mut attempt = ReservationAttempt::new(admission.shard, product, buyer, reservation_fields, kind);
 
     if let Some(token) = caller.token {
         let ApiRequest { ref headers, deadline, .. } = *request;
-        let request = TokenAttempt { token, headers, attempt: &attempt, key: &key, deadline };
+        let request = TokenAttempt { token, headers, attempt: &mut attempt, key: &key, deadline };
         Box::pin(admission.refuse_or_verify(context, request)).await?;
     }
 

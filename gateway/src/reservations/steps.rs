@@ -3,6 +3,7 @@
 
 use std::hash::Hash;
 use std::net::IpAddr;
+use std::num::NonZeroU64;
 use std::time::Instant;
 
 use api_model::schemas;
@@ -27,6 +28,7 @@ use super::{batch, carts, holds, purchases};
 use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::handler::responses;
+use crate::handler::stock_line::Turn;
 use crate::handler::stream_ticket::push_reservation_path;
 use crate::http::header::Headers;
 use crate::http::idempotency::IdempotencyKey;
@@ -69,6 +71,8 @@ pub(crate) struct AdmittedBuyerRequest<'c> {
     /// higher level can trigger an anti-bot challenge.
     pub(crate) suspicion_level: u32,
     pub(super) quota: Option<RemainingQuota<'c>>,
+    /// Kept until the response, so that later attempts wait for this one's result.
+    pub(super) turn: Option<Box<Turn<'c>>>,
 }
 
 impl<'c> AdmittedBuyerRequest<'c> {
@@ -105,7 +109,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
     ) -> Result<AdmittedBuyerRequest<'c>, Problem> {
         let suspicion_level = context.limiter.track_suspicion(buyer, client_ip);
         let quota = buyer.map_or(Ok(None), |buyer| context.limiter.admit_buyer(buyer))?;
-        Ok(AdmittedBuyerRequest { shard, suspicion_level, quota })
+        Ok(AdmittedBuyerRequest { shard, suspicion_level, quota, turn: None })
     }
 
     /// Converts the result to a response and adds the buyer's `RateLimit` headers.
@@ -126,9 +130,28 @@ pub(super) struct ReservationAttempt {
     pub(super) buyer: BuyerId,
     pub(super) fields: ReservationFields,
     pub(super) kind: AttemptKind,
+    /// See [`AttemptSubmission::read_at_us`](crate::backend_api::AttemptSubmission::read_at_us).
+    pub(super) read_at_us: Option<NonZeroU64>,
 }
 
 impl ReservationAttempt {
+    #[inline(always)]
+    pub(super) fn new(
+        shard: ShardId,
+        product: ProductId,
+        buyer: BuyerId,
+        fields: ReservationFields,
+        kind: AttemptKind,
+    ) -> ReservationAttempt {
+        ReservationAttempt { shard, product, buyer, fields, kind, read_at_us: None }
+    }
+
+    /// Iterates over the product and the quantity of each line.
+    pub(super) fn lines(&self) -> impl Iterator<Item = (&ProductId, u32)> {
+        let more = self.fields.extras.iter().flat_map(|extras| extras.more_lines.iter().flatten());
+        [(&self.product, self.fields.quantity)].into_iter().chain(more.map(|(id, units)| (id, *units)))
+    }
+
     /// Lets the mail about a free order go to its `email`, if the shop sent the request. A buyer must not be able to
     /// send mail to strangers at no cost.
     #[inline]
@@ -154,11 +177,6 @@ impl ReservationAttempt {
     pub(super) fn set_buyer(&mut self, context: &HandlerContext, buyer: BuyerId) {
         self.shard = context.shard_for_reservation(&self.product, Some(&buyer));
         self.buyer = buyer;
-    }
-
-    /// Returns a copy, unless the attempt has an access code.
-    pub(super) fn copy_without_code(&self) -> Option<ReservationAttempt> {
-        self.fields.access_code.is_none().then(|| self.clone())
     }
 
     /// Returns the key as its shard knows it.
@@ -240,7 +258,8 @@ fn submit_to_shard(
     match context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard)) {
         Ok(permit) => {
             // Started here, so that the future does not store the attempt.
-            let result = context.start_attempt(shard, attempt.with_key(key), deadline);
+            let read_at_us = attempt.read_at_us.map(NonZeroU64::get);
+            let result = context.start_attempt(shard, attempt.with_key(key), read_at_us, deadline);
             Either::Left(context.await_command_output(shard, deadline, result, Some(permit)))
         }
         Err(problem) => Either::Right(ready(Err(problem)).boxed()),

@@ -1,18 +1,21 @@
 //! Tests `auth.jwt.defer_signatures`. `tests/e2e/identity_provider.rs` covers it on a cluster.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::Method;
 use futures_util::future::join_all;
-use futures_util::stream;
+use futures_util::{poll, stream};
 use gateway::jwt::ClaimsPolicy;
 use gateway::{BotChallengeConfig, Config, LimiterConfig};
 use serde_json::{Value, json};
+use tokio::task::JoinHandle;
 
 use crate::access_mode::timestamp_after_secs;
 use crate::client::{TestRequest, TestResponse};
+use crate::fake_backend::{Fault, RequestGate};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN};
 use crate::jwt::{buyer_token, jwt_auth_gateway, jwt_config, sign_claims};
 
@@ -285,4 +288,125 @@ async fn frequent_unverified_attempts_lead_to_a_challenge() {
     restock(&fixture).await;
     attempt(&fixture, HOLDS, "k", &first).await.assert_status(201);
     attempt(&fixture, HOLDS, "k", &second).await.assert_problem(403, "challenge_required");
+}
+
+/// The attempts that go ahead for one free unit. They stay in the backend until the gate lets them go.
+struct Ahead {
+    gate: Arc<RequestGate>,
+    attempts: Vec<JoinHandle<TestResponse>>,
+}
+
+impl Ahead {
+    async fn start(fixture: &GatewayFixture) -> Ahead {
+        let mut ahead = Ahead { gate: RequestGate::new(), attempts: Vec::new() };
+        for buyer in ["first", "second", "third"] {
+            fixture.backend.inject_fault(Fault::Blocked(Arc::clone(&ahead.gate)));
+            ahead.attempts.push(tokio::spawn(attempt(fixture, HOLDS, "k", &new_token(buyer)).send()));
+            ahead.gate.wait_for_arrival().await;
+        }
+        ahead
+    }
+
+    /// Returns the status of the first attempt that has not ended.
+    async fn finish_one(&mut self) -> u16 {
+        self.gate.release_one();
+        self.attempts.remove(0).await.expect("no panic").status
+    }
+}
+
+/// Starts an attempt, which must be the `number`th to wait.
+async fn waiting(fixture: &GatewayFixture, number: usize, request: TestRequest) -> JoinHandle<TestResponse> {
+    let mut response = Box::pin(request.send());
+    assert!(poll!(&mut response).is_pending(), "attempt {number} does not wait");
+    fixture.assert_metric(&format!("flashsale_jwt_attempts_waited_total {number}")).await;
+    tokio::spawn(response)
+}
+
+#[tokio::test]
+async fn waiting_attempts_are_refused_alike_whoever_their_tokens_name() {
+    for path in [HOLDS, PURCHASES, CARTS] {
+        let fixture = with_sale(deferring_config(), 3).await;
+        attempt(&fixture, HOLDS, "k", SERVICE_TOKEN).buyer("winner").await.assert_status(201);
+        fixture.buy("gig.a", "ordered").await;
+        if path == PURCHASES {
+            let free = json!({ "payment": "none", "price": { "amount": 0, "currency": "usd" } });
+            fixture.patch_product("gig.a", &free).await.assert_status(200);
+        }
+        let verified = new_token("bot");
+        fixture.get("/v1/reservations").bearer_token(&verified).await.assert_status(200);
+        let mut ahead = Ahead::start(&fixture).await;
+
+        let forged = ["stranger", "winner", "ordered", "first"].map(forged_token);
+        let mut responses = Vec::new();
+        for (number, token) in (1..).zip([new_token("stranger"), verified].iter().chain(&forged)) {
+            responses.push(waiting(&fixture, number, attempt(&fixture, path, "k", token)).await);
+        }
+        assert_eq!(ahead.finish_one().await, 201);
+
+        let responses =
+            Vec::from_iter(join_all(responses).await.into_iter().map(|it| visible(it.expect("no panic"))));
+        assert_eq!(responses[0].2["code"], "sold_out", "{path}");
+        assert!(responses.iter().all(|it| *it == responses[0]), "{path}: {responses:#?}");
+        assert_skipped_count(&fixture, 2).await;
+    }
+}
+
+#[tokio::test]
+async fn first_genuine_attempt_in_line_gets_a_new_unit_and_keeps_its_position() {
+    let fixture = with_sale(deferring_config(), 1).await;
+    let mut ahead = Ahead::start(&fixture).await;
+    let mut forged = Vec::new();
+    for number in 1..=50 {
+        forged.push(waiting(&fixture, number, attempt(&fixture, HOLDS, "k", &forged_token("ann"))).await);
+    }
+    let genuine = waiting(&fixture, 51, attempt(&fixture, HOLDS, "k", &new_token("ann"))).await;
+    let waiting_at_us = platform::micros_since_boot();
+
+    restock(&fixture).await;
+    assert_eq!(ahead.finish_one().await, 201);
+
+    genuine.await.expect("no panic").assert_status(201);
+    assert!(fixture.backend.last_read_at_us().expect("it has a position") <= waiting_at_us);
+    assert!(join_all(forged).await.iter().all(|it| it.as_ref().is_ok_and(|it| it.status == 401)));
+}
+
+#[tokio::test]
+async fn attempts_that_never_end_do_not_strand_a_unit() {
+    let fixture = with_sale(deferring_config(), 1).await;
+    let _ahead = Ahead::start(&fixture).await;
+    let gone = waiting(&fixture, 1, attempt(&fixture, HOLDS, "k", &new_token("gone"))).await;
+    let late = waiting(&fixture, 2, attempt(&fixture, HOLDS, "k", &new_token("ann"))).await;
+    gone.abort();
+
+    late.await.expect("no panic").assert_status(201);
+}
+
+#[tokio::test]
+async fn without_a_leader_a_waiting_attempt_is_never_verified() {
+    let config = Config { request_timeout: Duration::from_millis(1_200), ..deferring_config() };
+    let fixture = with_sale(config, 1).await;
+    let _ahead = Ahead::start(&fixture).await;
+    fixture.backend.set_ready(Err("no leader"));
+
+    let forged = waiting(&fixture, 1, attempt(&fixture, HOLDS, "k", &forged_token("ann"))).await;
+    forged.await.expect("no panic").assert_problem(503, "unavailable");
+}
+
+#[tokio::test]
+async fn only_attempts_for_the_same_scarce_units_wait() {
+    let fixture = with_sale(deferring_config(), 100).await;
+    fixture.create_product("gig.c", json!({ "stock": 100 })).await;
+    let quota = json!({ "capacity": 1, "products": ["gig.a", "gig.c"] });
+    let request = TestRequest::new(&fixture.app, Method::PUT, "/v1/groups/gig/quotas/hall");
+    assert!(request.bearer_token(ADMIN_TOKEN).json(&quota).await.status < 300);
+    let mut ahead = Ahead::start(&fixture).await;
+
+    let hold = |product, buyer| {
+        attempt(&fixture, &format!("/v1/products/{product}/reservations"), "k", &new_token(buyer))
+    };
+    hold("gig.b", "ann").await.assert_status(201);
+    let sharing = waiting(&fixture, 1, hold("gig.c", "bob")).await;
+
+    assert_eq!(ahead.finish_one().await, 201);
+    sharing.await.expect("no panic").assert_problem(409, "sold_out");
 }

@@ -73,6 +73,7 @@ use crate::replica::shard::request::LeaderReply;
 use crate::replica::shard::state_machine::{Raft, ShardStateMachine};
 use crate::route::refusals::delegated_round::DelegatedRoundCall;
 use crate::route::refusals::refuser::{self, RefusalRoundCall};
+use crate::route::refusals::unverified::UnverifiedCall;
 use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter};
 use crate::storage::order_archive::Archive;
 
@@ -335,13 +336,15 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         kind: CallKind,
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
-        if !matches!(kind, RefusalRoundCall::KIND | DelegatedRoundCall::KIND) {
+        if !matches!(kind, RefusalRoundCall::KIND | DelegatedRoundCall::KIND | UnverifiedCall::KIND) {
             // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
             return Box::pin(self.handle_other_call(from, shard, kind, body)).await;
         }
         let replica = self.replica(shard).ok_or(PeerRefusal::UnknownShard)?;
         let response = if kind == RefusalRoundCall::KIND {
             replica.while_open(refuser::handle_round_call(&replica, from, &body)).await
+        } else if kind == UnverifiedCall::KIND {
+            replica.while_open(Box::pin(self.router.handle_unverified_call(replica.shard, &body))).await
         } else {
             let refuser = self.router.refuser(replica.shard);
             replica.while_open(Box::pin(refuser.handle_delegated_round(self.config.node, &body))).await

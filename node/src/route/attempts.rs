@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use engine::{AttemptKey, CommandResult, KeyScope, KeyedAttempt, ProductId, Refusal, ShardId, SubmitError};
+use engine::{AttemptKey, CommandResult, KeyScope, KeyedAttempt, ShardId, SubmitError};
 use futures_util::future::{BoxFuture, join};
 use smallvec::SmallVec;
 use tokio::time::{Instant, timeout_at};
@@ -22,6 +22,8 @@ pub struct AttemptOptions {
     pub shard: ShardId,
     /// As for [`ShardRouter::request_without_timeout`].
     pub date_us: Option<u64>,
+    /// When the request had been read whole, in the same clock, if it has waited since.
+    pub read_at_us: Option<u64>,
     pub deadline: Instant,
     /// Whether a [`Grant`](engine::view::Grant) may take the place of a reservation.
     pub is_minimal: bool,
@@ -33,7 +35,7 @@ impl ShardRouter {
     /// Like [`ShardRouter::request_without_timeout`], for an attempt.
     pub fn attempt(&self, attempt: KeyedAttempt, options: AttemptOptions) -> BoxFuture<'_, AttemptResult> {
         let now = ClockReading::now();
-        let receipt = self.receipt(now, options.date_us);
+        let receipt = self.receipt(now, options.date_us, options.read_at_us);
         let short_path = self.short_path(options.shard);
         let Some(secret) = short_path.secret_if_refused(&attempt, now) else {
             return self.send_attempt(attempt, options, SendTimes { receipt, now });
@@ -53,41 +55,6 @@ impl ShardRouter {
         })
     }
 
-    /// Returns whether [`ShardRouter::refuse_unverified`] may be called for `product`: this node has a replica of its
-    /// shard, and its group has neither a queue nor a draw.
-    pub fn can_refuse_unverified(&self, shard: ShardId, product: &ProductId) -> bool {
-        self.short_path(shard).is_open_to_all(product)
-    }
-
-    /// Tries only the short path, for an attempt whose buyer has not been verified. Nothing is executed. If the result is
-    /// `None`, the attempt may still be sent with its original date.
-    pub async fn refuse_unverified(&self, attempt: KeyedAttempt, options: AttemptOptions) -> Option<Refusal> {
-        let AttemptOptions { shard, deadline, .. } = options;
-        let route = self.route(shard);
-        let mut now = ClockReading::now();
-        let mut leader = match route.cached_target(now) {
-            Some(target) => target.leader,
-            None => Box::pin(route.wait_for_target(deadline)).await?.leader,
-        };
-        let attempts: HashedAttempts = Arc::new([with_hash(attempt, leader.idempotency_hash_secret)]);
-
-        loop {
-            let refusals = self.short_path(shard).refuse(Arc::clone(&attempts), now, deadline, true).await;
-            if let Ok(Ok([Some(refusal)])) = refusals.map(SmallVec::into_inner) {
-                self.refusal_counts.count([(&attempts[0].attempt.command, &refusal)]);
-                return Some(refusal);
-            }
-
-            // Try again after an election. The signatures of all who waited for it would otherwise prolong the outage.
-            let next_leader = Box::pin(route.wait_for_target(deadline)).await?.leader;
-            if next_leader.leader_term == leader.leader_term {
-                return None;
-            }
-            leader = next_leader;
-            now = ClockReading::now();
-        }
-    }
-
     /// Like [`ShardRouter::request`] for many attempts, whose results are returned in order.
     pub fn attempt_all(
         &self,
@@ -95,7 +62,7 @@ impl ShardRouter {
         options: AttemptOptions,
     ) -> BoxFuture<'_, Vec<AttemptResult>> {
         let now = ClockReading::now();
-        let receipt = self.receipt(now, options.date_us);
+        let receipt = self.receipt(now, options.date_us, options.read_at_us);
         let Some((is_candidate, secret)) = self.short_path(options.shard).find_candidates(&attempts, now)
         else {
             return Box::pin(self.send_attempts(attempts, options, receipt));
@@ -183,7 +150,7 @@ impl ShardRouter {
 }
 
 #[inline(always)]
-fn with_hash(attempt: KeyedAttempt, secret: ShardSecret) -> HashedAttempt {
+pub(super) fn with_hash(attempt: KeyedAttempt, secret: ShardSecret) -> HashedAttempt {
     let scope_hash = attempt.key.scope_hash(&secret.0, &attempt.command);
     HashedAttempt { attempt, scope_hash }
 }

@@ -190,15 +190,20 @@ impl ShardRouter {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         let now = ClockReading::now();
-        let times = SendTimes { receipt: self.receipt(now, date_us), now };
+        let times = SendTimes { receipt: self.receipt(now, date_us, None), now };
         self.send_with_retries(shard, op, times, EarlierSends::NoEffect, deadline)
     }
 
-    pub(super) fn receipt(&self, now: ClockReading, date_us: Option<u64>) -> Receipt {
+    pub(super) fn receipt(
+        &self,
+        now: ClockReading,
+        date_us: Option<u64>,
+        read_at_us: Option<u64>,
+    ) -> Receipt {
         let date_ms = date_us.unwrap_or(u64::MAX) / 1_000;
         Receipt {
             arrived_at_ms: self.pause_detector.earliest_arrival(now).since_boot_ms.min(date_ms),
-            read_at_ms: now.since_boot_ms,
+            read_at_ms: read_at_us.map_or(now.since_boot_ms, |time| time / 1_000),
         }
     }
 

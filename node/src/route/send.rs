@@ -50,7 +50,7 @@ pub(super) struct SendTarget {
 pub(super) struct Receipt {
     /// When the request may first have reached this machine. It becomes the [`SentAt`].
     pub(super) arrived_at_ms: u64,
-    /// When the node had read and checked all of it.
+    /// When the node had read all of it.
     pub(super) read_at_ms: u64,
 }
 

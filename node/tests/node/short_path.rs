@@ -8,7 +8,7 @@ use engine::command::{Cancel, Reserve};
 use engine::view::Grant;
 use engine::{
     AttemptKey, Command, CommandResult, DurationMillis, GroupId, KeyedAttempt, OrderId, Refusal,
-    ReservationId, ShardId, ShardResponse, SubmitError,
+    ReservationId, ShardId, ShardResponse, SubmitError, UnverifiedResult,
 };
 use node::replica::shard::request::ShardOp;
 use node::route::AttemptOptions;
@@ -37,6 +37,7 @@ fn options(timeout: Duration) -> AttemptOptions {
     AttemptOptions {
         shard: SHARD,
         date_us: None,
+        read_at_us: None,
         deadline: Instant::now() + timeout,
         is_minimal: false,
         assign_ids,
@@ -148,9 +149,10 @@ async fn leader_without_a_quorum_refuses_nothing() {
     let result = cluster.leader.router.attempt(attempt(0, 10), options(Duration::from_millis(200))).await;
     assert_eq!(result, Err(SubmitError::Unavailable));
 
-    let unverified =
-        cluster.leader.router.refuse_unverified(attempt(0, 11), options(Duration::from_millis(200)));
-    assert!(!matches!(tokio::time::timeout(Duration::from_secs(1), unverified).await, Ok(Some(_))));
+    let deadline = Instant::now() + Duration::from_millis(200);
+    let unverified = cluster.leader.router.refuse_unverified(SHARD, attempt(0, 11), deadline);
+    let result = tokio::time::timeout(Duration::from_secs(1), unverified).await;
+    assert!(matches!(result, Ok(UnverifiedResult::Undecided) | Err(_)), "{result:?}");
 }
 
 #[tokio::test(flavor = "local")]
@@ -160,13 +162,17 @@ async fn unverified_attempt_is_refused_alone_and_its_key_is_fenced() {
     wait_until("log time has moved on", async || platform::micros_since_boot() > sent_us + 20_000).await;
 
     for (buyer, node) in (10..).zip(cluster.nodes()) {
-        let refuse = |attempt| node.router.refuse_unverified(attempt, options(TEST_TIMEOUT));
+        let refuse = |attempt| node.router.refuse_unverified(SHARD, attempt, Instant::now() + TEST_TIMEOUT);
         wait_until("the node refuses", async || {
-            refuse(attempt(0, buyer)).await.map(CommandResult::Refused) == SOLD_OUT.ok()
+            matches!(refuse(attempt(0, buyer)).await, UnverifiedResult::Refused(Refusal::SoldOut { .. }))
         })
         .await;
-        assert_eq!(refuse(attempt(0, 3)).await, None, "a winner's retry is not refused");
-        assert_eq!(refuse(attempt(1, buyer)).await, None, "the product has units");
+        assert_eq!(
+            refuse(attempt(0, 3)).await,
+            UnverifiedResult::NotRefused,
+            "a winner's retry is not refused"
+        );
+        assert_eq!(refuse(attempt(1, buyer)).await, UnverifiedResult::NotRefused, "the product has units");
     }
 
     let cancel = Cancel { reservation: ReservationId::new(SHARD, 1, 0), buyer: None };

@@ -63,6 +63,7 @@ struct BackendState {
     /// command with the same key that arrived before that time fails as unavailable.
     refused_at: BTreeMap<String, u64>,
     last_date_us: u64,
+    last_read_at_us: Option<u64>,
     command_queue_delay: Duration,
     payment_provider: FakePaymentProvider,
     /// State for the tests of queues, waitlists and draws.
@@ -105,6 +106,10 @@ impl FakeBackend {
     /// Returns the date of the last submitted command.
     pub(crate) fn last_date_us(&self) -> u64 {
         self.state().last_date_us
+    }
+
+    pub(crate) fn last_read_at_us(&self) -> Option<u64> {
+        self.state().last_read_at_us
     }
 
     /// Returns a gateway in front of this backend.

@@ -12,6 +12,7 @@ use engine::view::ProductView;
 use engine::{
     ApplyOutcome, AttemptCheck, BuyerId, Command, Event, IdempotencyFingerprint, KeyForCommand, KeyScope,
     KeyedAttempt, ProductFilter, ProductId, Proposal, Query, Refusal, ShardId, ShardResponse, UnixMillis,
+    UnverifiedResult,
 };
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
@@ -59,6 +60,7 @@ impl ShardClient for FakeBackend {
         submission: AttemptSubmission,
     ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
         self.state().last_date_us = submission.date_us;
+        self.state().last_read_at_us = submission.read_at_us;
         assign_ids(submission.shard, std::slice::from_mut(&mut attempt));
         Box::pin(self.execute(submission.shard, attempt.command, Some(attempt.key)))
     }
@@ -75,21 +77,27 @@ impl ShardClient for FakeBackend {
         })))
     }
 
-    fn can_refuse_unverified(&self, shard: ShardId, product: &ProductId) -> bool {
+    fn is_open_to_all(&self, shard: ShardId, product: &ProductId) -> Option<bool> {
         let is_open = Refusal::NotAdmitted(AccessModeKind::Open);
-        self.state().shards[usize::from(shard.0)].is_crowd_refusal(product, &is_open)
+        Some(self.state().shards[usize::from(shard.0)].is_crowd_refusal(product, &is_open))
+    }
+
+    fn knows_leader(&self, _: ShardId) -> bool {
+        self.state().not_ready_reason.is_none()
     }
 
     fn refuse_unverified(
         &self,
         KeyedAttempt { command, key }: KeyedAttempt,
         submission: AttemptSubmission,
-    ) -> BoxFuture<'_, Option<Refusal>> {
+    ) -> BoxFuture<'_, UnverifiedResult> {
         Box::pin(async move {
             let scope_hash = key.scope_hash(&SHARD_SECRET, &command);
             let state = self.state();
             let mut check = AttemptCheck::new(&state.shards[usize::from(submission.shard.0)]);
-            check.refusal(command.reservation_attempt()?, &scope_hash, None)
+            let refusal =
+                check.refusal(command.reservation_attempt().expect("an attempt"), &scope_hash, None);
+            refusal.map_or(UnverifiedResult::NotRefused, UnverifiedResult::Refused)
         })
     }
 

@@ -48,6 +48,7 @@ use crate::replica::shard::request::{
 };
 use crate::route::refusals::delegated_round::DelegatedRoundCall;
 use crate::route::refusals::refuser::{RefusalRoundCall, RoundResponse};
+use crate::route::refusals::unverified::UnverifiedCall;
 use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall};
 
 const NOW: UnixMillis = UnixMillis(1_795_737_600_000);
@@ -121,6 +122,15 @@ pub(super) fn samples() -> Vec<FrameSample> {
         ),
         call::<DelegatedRoundCall>("call: refuse", forwarded_requests()),
         FrameSample::response("answer with refusals", vec![None, Some(SOLD_OUT)]),
+        call::<UnverifiedCall>("call: refuse unverified", vec![(reserve_command(), "alice-1".to_owned())]),
+        FrameSample::response(
+            "answer about unverified attempts",
+            vec![
+                engine::UnverifiedResult::Refused(SOLD_OUT),
+                engine::UnverifiedResult::NotRefused,
+                engine::UnverifiedResult::Undecided,
+            ],
+        ),
         call::<DelegatedRoundCall>(
             "call: refuse a minimal request",
             vec![LeaderRequest {
@@ -287,9 +297,9 @@ fn membership_change_request() -> MembershipChangeRequest {
     }
 }
 
-fn forwarded_requests() -> Vec<LeaderRequest> {
+fn reserve_command() -> Command {
     let shard = ShardId(513);
-    let reserve = Reserve {
+    Command::Reserve(Reserve {
         reservation: ReservationId::new(shard, NOW.0, 5),
         order: OrderId::new(shard, NOW.0, 6),
         product: "shoe.42".parse().unwrap(),
@@ -299,14 +309,17 @@ fn forwarded_requests() -> Vec<LeaderRequest> {
         reference: Some("cart-7".parse().unwrap()),
         order_immediately: false,
         extras: Default::default(),
-    };
+    })
+}
+
+fn forwarded_requests() -> Vec<LeaderRequest> {
     let scoped_key = ScopedIdempotencyKey {
         principal: "alice".to_owned(),
         route: "POST /v1/products/shoe.42/reservations".to_owned(),
         key: "alice-1".to_owned(),
     };
     let operations = [
-        ShardOp::Command(Command::Reserve(reserve), Some(scoped_key)),
+        ShardOp::Command(reserve_command(), Some(scoped_key)),
         ShardOp::Command(Command::PauseProduct("shoe.42".parse().unwrap()), None),
         ShardOp::Query(Query::Product("shoe.42".parse().unwrap())),
     ];

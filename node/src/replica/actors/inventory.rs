@@ -240,8 +240,9 @@ impl InventoryActor {
         let reading = ClockReading::now();
         let refusals = self.core.refuse_candidates(reading, &requests);
         let refusal_count = refusals.iter().flatten().count();
+        let is_declined = refusals.is_empty();
         if refusal_count == 0 {
-            return;
+            return UnsentRefusals::new(requests, refusals, is_declined).send();
         }
 
         let waited_us = reading.since_boot_us.saturating_sub(requests[0].queued_at_us);
@@ -249,7 +250,7 @@ impl InventoryActor {
 
         let deadline = requests.iter().map(|request| request.deadline).min().expect("one was refused");
         let timeout = request_ttl(deadline.saturating_duration_since(Instant::now()));
-        let unsent = UnsentRefusals::new(requests, refusals);
+        let unsent = UnsentRefusals::new(requests, refusals, is_declined);
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::UnconfirmedShortPath) {
             return unsent.send();

@@ -94,7 +94,7 @@ pub struct LeaderRequest {
 
 extension! {
     pub struct RequestExtension {
-        /// How long after `sent_at` the node had read and checked the whole request. Needs rules version 7.
+        /// How long after `sent_at` the node had read the whole request. Needs rules version 7.
         1 => pub read_after_ms: u32,
     }
 }

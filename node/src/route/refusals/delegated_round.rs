@@ -68,6 +68,15 @@ impl Delegates {
         Delegates { membership, state: Mutex::default() }
     }
 
+    /// Returns the next voter that can be asked, who may be the leader.
+    pub(super) fn next_voter(&self, can_ask: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let voters =
+            Vec::from_iter(self.membership.get().all_voters().into_iter().filter(|&node| can_ask(node)));
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.turn = (state.turn + 1).checked_rem(voters.len())?;
+        Some(voters[state.turn])
+    }
+
     /// Returns the voter whose turn it is, or `None` if the attempts should go to the leader.
     fn next(
         &self,
@@ -105,10 +114,11 @@ impl Refuser {
 
         let body = codec::encode(&requests.iter().map(T::as_ref).collect::<Vec<&LeaderRequest>>());
         let refusals = self.call::<DelegatedRoundCall>(follower, body.into()).await.unwrap_or_default();
-        if refusals.iter().all(Option::is_none) {
+        let is_declined = refusals.iter().all(Option::is_none);
+        if is_declined {
             self.pause(follower, PAUSE_AFTER_DECLINE);
         }
-        RoundResult { requests, refusals }
+        RoundResult { requests, refusals, is_declined }
     }
 
     /// Handles [`DelegatedRoundCall`] on the node with the id `node`.

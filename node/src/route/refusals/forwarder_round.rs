@@ -61,7 +61,7 @@ pub(in crate::route) async fn run_forwarder_round(
 
     // After an election, the requests are dropped. The router then sends them to the new leader.
     let started_at = Instant::now();
-    let RoundResult { requests, refusals } = tokio::select! {
+    let RoundResult { requests, refusals, .. } = tokio::select! {
         biased;
         result = refuser.run_or_delegate_round(leader_term, candidates) => result,
         () = wait_for_new_leader(&mut client.leader_rx, leader_term.node) => return,

@@ -51,11 +51,13 @@ pub struct RoundResponse {
 pub(super) struct RoundResult<T> {
     pub(super) requests: Vec<T>,
     pub(super) refusals: Refusals,
+    /// Whether the round did not take place, or the leader declined a whole draft.
+    pub(super) is_declined: bool,
 }
 
 impl<T> RoundResult<T> {
     pub(super) fn none_refused(requests: Vec<T>) -> RoundResult<T> {
-        RoundResult { requests, refusals: Vec::new() }
+        RoundResult { requests, refusals: Vec::new(), is_declined: true }
     }
 }
 
@@ -113,7 +115,7 @@ impl Refuser {
         short_path_wait: Option<Duration>,
     ) -> RoundResult<T> {
         let started_at = Instant::now();
-        if self.is_paused(leader.node) {
+        if self.is_paused(leader.node) && !requests.iter().any(T::is_unverified) {
             return RoundResult::none_refused(requests);
         }
 
@@ -125,7 +127,7 @@ impl Refuser {
             return RoundResult::none_refused(Vec::new());
         };
         if positions.iter().all(Option::is_none) {
-            return RoundResult::none_refused(requests);
+            return RoundResult { is_declined: false, ..RoundResult::none_refused(requests) };
         }
 
         // If the leader declines, attempts must leave the short path and become requests before they are forwarded.
@@ -158,7 +160,8 @@ impl Refuser {
             0 => self.pause(leader.node, PAUSE_AFTER_DECLINE),
             count => self.stats.record_follower_refusals(count),
         }
-        RoundResult { requests, refusals }
+        let is_declined = verdict.confirmed.is_empty() || verdict.confirmed.contains(&false);
+        RoundResult { requests, refusals, is_declined }
     }
 
     /// Counts a round's time as the forwarding delay of the attempts that it refused. The others count when they are

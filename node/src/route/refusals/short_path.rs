@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::refuser::{RoundResult, is_worth_a_round};
+use super::unverified::ask_replica;
 use crate::base::handover::{self, Destination};
 use crate::replica::product_cache::{ProductCache, RefusalKinds};
 use crate::replica::shard::clock::ClockReading;
@@ -100,9 +101,10 @@ impl ShortPath {
         can_refuse.then_some(leader.idempotency_hash_secret)
     }
 
-    /// Returns whether this node has a replica, and so knows that anyone may try to reserve `product`.
-    pub(crate) fn is_open_to_all(&self, product: &ProductId) -> bool {
-        self.route.forwarder.refuser.has_replica() && !self.product_cache.requires_admission(product.group())
+    /// See [`ShardRouter::is_open_to_all`](crate::route::ShardRouter::is_open_to_all).
+    pub(crate) fn is_open_to_all(&self, product: &ProductId) -> Option<bool> {
+        let has_replica = self.route.forwarder.refuser.has_replica();
+        has_replica.then(|| !self.product_cache.requires_admission(product.group()))
     }
 
     /// Queues `attempts`, and waits for their confirmed refusals. Fails if there are none.
@@ -161,7 +163,12 @@ async fn decide_queued(
                 _ = done.await;
             }
             Some(target) if is_worth_a_round(attempt_count) || requests.iter().any(|it| it.is_unverified) => {
-                rounds.spawn(run_short_path_round(Arc::clone(&route), target.leader.leader_term, requests));
+                let (route, leader_term) = (Arc::clone(&route), target.leader.leader_term);
+                if route.forwarder.refuser.has_replica() {
+                    rounds.spawn(run_short_path_round(route, leader_term, requests));
+                } else {
+                    rounds.spawn(ask_replica(route, leader_term, requests));
+                }
                 // A finished round counts until it is joined.
                 if rounds.len() == CONCURRENT_CALLS_MAX {
                     rounds.join_next().await;
@@ -185,12 +192,12 @@ async fn run_short_path_round(route: Arc<ShardRoute>, leader_term: LeaderTerm, r
     let wait = Duration::from_micros(wait_us);
 
     let mut leader = route.leader.clone();
-    let RoundResult { requests, refusals } = tokio::select! {
+    let RoundResult { requests, refusals, is_declined } = tokio::select! {
         biased;
         result = refuser.run_round(leader_term, requests, Some(wait)) => result,
         () = wait_for_new_leader(&mut leader, leader_term.node) => return,
     };
 
     refuser.record_delay(started_at, &refusals);
-    UnsentRefusals::new(requests, refusals).send();
+    UnsentRefusals::new(requests, refusals, is_declined).send();
 }

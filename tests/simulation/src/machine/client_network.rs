@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use engine::{
     AttemptKey, BuyerId, CommandResult, ConsumerName, KeyedAttempt, ShardId, ShardResponse, SubmitError,
+    UnverifiedResult,
 };
 use futures_util::future::LocalBoxFuture;
 use node::Node;
@@ -134,7 +135,28 @@ impl ClientNetwork {
             op => return node.orders.request_with_archive(shard, op, date_us, deadline).await,
         };
         // The history knows an attempt by the ids that its client chose.
-        let options = AttemptOptions { shard, date_us, deadline, is_minimal: false, assign_ids: |_, _| () };
+        let mut options = AttemptOptions {
+            shard,
+            date_us,
+            read_at_us: None,
+            deadline,
+            is_minimal: false,
+            assign_ids: |_, _| (),
+        };
+
+        // An unverified attempt asks for a refusal, waits for others that may take the units, and keeps both its times.
+        if self.rng.percent_chance(20) {
+            let read_at_us = ClockReading::now().since_boot_us;
+            options.date_us = date_us.or(Some(read_at_us));
+            options.read_at_us = Some(read_at_us);
+            let result =
+                timeout_at(deadline, node.router.refuse_unverified(shard, attempt.clone(), deadline));
+            if let Ok(UnverifiedResult::Refused(refusal)) = result.await {
+                return Ok(CommandResult::Refused(refusal));
+            }
+            tokio::time::sleep(Duration::from_millis(self.rng.below(20))).await;
+        }
+
         if self.rng.percent_chance(50) {
             return node.router.attempt_all(vec![attempt], options).await.remove(0);
         }

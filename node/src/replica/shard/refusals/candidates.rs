@@ -37,6 +37,7 @@ pub struct Candidates {
     pub(crate) queued_at_us: u64,
     pub(crate) deadline: Instant,
     /// Whether the full path would first cost a signature check, which is dearer than a round for this request alone.
+    /// Such a request also gets a reply without a refusal, unless the cause is one that the whole crowd shares.
     pub(crate) is_unverified: bool,
     pub(crate) reply: oneshot::Sender<RequestRefusals>,
 }
@@ -45,11 +46,20 @@ pub struct Candidates {
 pub trait Refusable {
     /// Returns the command and `scope_hash` of each request, or `None` if it lacks either.
     fn keyed_commands(&self) -> impl Iterator<Item = Option<(&Command, &[u8; 16])>>;
+
+    /// See [`Candidates::is_unverified`].
+    fn is_unverified(&self) -> bool {
+        false
+    }
 }
 
 impl Refusable for Candidates {
     fn keyed_commands(&self) -> impl Iterator<Item = Option<(&Command, &[u8; 16])>> {
         self.attempts.iter().map(|hashed| Some((&hashed.attempt.command, &hashed.scope_hash)))
+    }
+
+    fn is_unverified(&self) -> bool {
+        self.is_unverified
     }
 }
 
@@ -122,8 +132,9 @@ impl<R> RefusalContext<'_, R> {
 pub(crate) struct UnsentRefusals(Vec<(oneshot::Sender<RequestRefusals>, RequestRefusals)>);
 
 impl UnsentRefusals {
-    /// Distributes `refusals` over `requests`. A request without any is released at once.
-    pub(crate) fn new(requests: Vec<Candidates>, refusals: Refusals) -> UnsentRefusals {
+    /// Distributes `refusals` over `requests`. A request without any is released at once. `is_declined` says that one may
+    /// lack its refusal for a cause that is not its own.
+    pub(crate) fn new(requests: Vec<Candidates>, refusals: Refusals, is_declined: bool) -> UnsentRefusals {
         let mut refusals = refusals.into_iter();
         let mut unsent = Vec::with_capacity(requests.len());
         for request in requests {
@@ -133,6 +144,8 @@ impl UnsentRefusals {
             };
             if own.iter().any(Option::is_some) {
                 unsent.push((request.reply, own));
+            } else if request.is_unverified && !is_declined {
+                drop(request.reply.send(own));
             }
         }
 
