@@ -180,8 +180,27 @@ async fn nodes_and_gateways_defer_signatures_until_the_sale_has_a_queue() {
     let mut cluster =
         prepare(&provider, "1h", ClusterSettings { gateway_count: 1, ..ClusterSettings::light_load() });
     cluster.set_env("FLASHSALE__AUTH__JWT__DEFER_SIGNATURES", "true");
+    cluster.node(3).set_env("FLASHSALE_INJECTED_RULES", 7);
     cluster.start_all().await;
+    cluster.api.put_product(&Product::new("gone", 0)).await;
     cluster.api.put_product(&Product::new("shoe", 1)).await;
+
+    // A voter of 0.7.0 could not answer a gateway's call.
+    let is_refused = async |node, status| {
+        let token = forged.sign(&provider.claims("ben"));
+        call_as(&cluster, node, token, "/v1/products/gone/reservations", "k").await.status == status
+    };
+    wait_until("a storage node defers", TIMEOUT, async || is_refused(1, 409).await).await;
+    let product = ApiRequest::get("/v1/products/gone/stock").with_admin_token();
+    wait_until("the gateway has the product", TIMEOUT, async || {
+        cluster.api.call(GATEWAY, &product).await.is_success()
+    })
+    .await;
+    assert!(is_refused(GATEWAY, 401).await);
+
+    cluster.stop(3).await;
+    cluster.node(3).set_env("FLASHSALE_INJECTED_RULES", 8);
+    cluster.start_and_wait(&[3]).await;
 
     let status =
         async |node, key, buyer| reserve_at(&cluster, node, key, &provider.claims(buyer)).await.status;

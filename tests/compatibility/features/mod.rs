@@ -32,8 +32,8 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::ExactEdits => rules_8::exact_edits(case).await,
         Feature::PurchaseFacts => rules_8::purchase_facts(case).await,
         Feature::Exchanges => rules_8::exchanges(case).await,
-        // It needs an identity provider, so `e2e::identity_provider` has its case.
-        Feature::AccountLinks => {}
+        // They need an identity provider, so `e2e::identity_provider` has their cases.
+        Feature::AccountLinks | Feature::RemoteRefusals => {}
         _ => panic!("{feature:?} needs a case"),
     }
 }
