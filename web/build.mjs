@@ -12,6 +12,7 @@ const root = fileURLToPath(new URL(".", import.meta.url));
 const ENTRIES = {
     console: "src/console/main.tsx",
     shop: "src/shop/main.tsx",
+    oauth: "src/shop/oauth.ts",
     gate: "src/gate/main.tsx",
     docs: "src/docs/main.ts",
     page: "src/page.css",

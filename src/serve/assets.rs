@@ -19,6 +19,7 @@ pub(super) fn embedded_assets() -> Assets {
         "gate.js",
         "icon.svg",
         "licenses.txt",
+        "oauth.js",
         "page.css",
         "shop.css",
         "shop.js"

@@ -46,7 +46,7 @@ pub(crate) fn asset_operation(path: &'static str, id: &'static str, summary: &'s
 
 /// Returns whether `path` is an asset of the page on which buyers shop.
 pub(crate) fn is_sale_page_asset(path: &str) -> bool {
-    matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
+    matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/oauth.js" | "/assets/icon.svg")
         || path
             .strip_prefix("/assets/")
             .is_some_and(|name| name.parse::<ImageId>().is_ok() || thumbnail_id(name).is_some())

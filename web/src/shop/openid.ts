@@ -1,13 +1,14 @@
 // Signs in at the shop's identity provider by OpenID Connect, and keeps the ID token current.
 
 import type { Shop } from "@flashsale/client";
-import * as oauth from "oauth4webapi";
+import type { AuthorizationServer, Client, TokenEndpointResponse } from "oauth4webapi";
 import { now } from "./clock";
 import { claims, PAGE_URL, returnUrl, signOut } from "./identity";
+import type * as Library from "./oauth";
 import { load, store } from "./storage";
 import { jitter, notify } from "./updates";
 
-type Provider = { server: oauth.AuthorizationServer; clientId: string };
+type Provider = { server: AuthorizationServer; clientId: string };
 
 /** A sign-in for which the buyer has left the page. It is shared, because the provider can end it in another tab. */
 type Departure = Provider & { state: string; verifier: string; scope: string; returnTo: string };
@@ -28,8 +29,22 @@ const RETRY_MS = 10_000;
 /** A token with less time left is renewed before a request. */
 const MARGIN_MS = 2000;
 
+let oauth: typeof Library;
+let failedLoadCount = 0;
+
+/** Sets `oauth`. A browser remembers a failed import, so each retry has another address. */
+async function loadLibrary(): Promise<void> {
+    const url = `/assets/oauth.js#${failedLoadCount}`;
+    try {
+        oauth = (await import(url)) as typeof Library;
+    } catch (error) {
+        failedLoadCount += 1;
+        throw error;
+    }
+}
+
 /** The nodes judge a token's times, so a wrong clock on this device must not. */
-const clientOf = ({ clientId }: Provider): oauth.Client => ({
+const clientOf = ({ clientId }: Provider): Client => ({
     client_id: clientId,
     [oauth.clockTolerance]: 1e9,
 });
@@ -43,9 +58,10 @@ function requestOptions(issuer: string): { signal: AbortSignal; [oauth.allowInse
 }
 
 export async function leaveToSignIn({ issuer, client_id }: NonNullable<Shop["openid"]>): Promise<void> {
+    await loadLibrary();
     const response = await oauth.discoveryRequest(new URL(issuer), requestOptions(issuer));
     // Some issuers end with a slash, which the configuration does not keep.
-    const named = ((await response.clone().json()) as oauth.AuthorizationServer).issuer;
+    const named = ((await response.clone().json()) as AuthorizationServer).issuer;
     const server = await oauth.processDiscoveryResponse(
         new URL(named === `${issuer}/` ? named : issuer),
         response,
@@ -96,8 +112,9 @@ export async function returnFromProvider(): Promise<void> {
     );
 
     const { server, state, verifier, scope, returnTo } = departure;
-    const client = clientOf(departure);
     try {
+        await loadLibrary();
+        const client = clientOf(departure);
         const response = await oauth.authorizationCodeGrantRequest(
             server,
             client,
@@ -122,16 +139,12 @@ export async function returnFromProvider(): Promise<void> {
 
 /** Returns the provider's error code, or undefined if it has not answered. */
 function refusalOf(error: unknown): string | undefined {
-    const isRefusal =
-        error instanceof oauth.ResponseBodyError || error instanceof oauth.AuthorizationResponseError;
-    return isRefusal ? error.error : undefined;
+    // The error can also be that the library did not load.
+    const code = (error as { error?: unknown } | null)?.error;
+    return typeof code === "string" ? code : undefined;
 }
 
-function keep(
-    from: Provider & Partial<Session>,
-    tokens: oauth.TokenEndpointResponse,
-    isReplacement = false,
-): void {
+function keep(from: Provider & Partial<Session>, tokens: TokenEndpointResponse, isReplacement = false): void {
     const { server, clientId } = from;
     const { id_token: token, refresh_token: refreshToken = from.refreshToken } = tokens;
     const { iat, exp } = claims(token ?? "");
@@ -151,11 +164,12 @@ async function renew(isDue: (session: Session) => boolean, isReplacement = false
         const session = load<Session>("session");
         if (!session || !isDue(session)) return;
         const { server, refreshToken } = session;
-        const client = clientOf(session);
         // The buyer can sign out meanwhile.
         const isCurrent = () => load<Session>("session")?.refreshToken === refreshToken;
 
         try {
+            await loadLibrary();
+            const client = clientOf(session);
             const options = requestOptions(server.issuer);
             const response = await oauth.refreshTokenGrantRequest(
                 server,
@@ -212,13 +226,13 @@ export function endSession(): void {
     if (!session?.server.revocation_endpoint) return;
 
     const { server, refreshToken } = session;
-    oauth
-        .revocationRequest(
+    const revoke = () =>
+        oauth.revocationRequest(
             server,
             clientOf(session),
             oauth.None(),
             refreshToken,
             requestOptions(server.issuer),
-        )
-        .catch(console.error);
+        );
+    loadLibrary().then(revoke).catch(console.error);
 }
