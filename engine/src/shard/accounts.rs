@@ -96,16 +96,10 @@ impl Shard {
         Ok(())
     }
 
-    /// Returns the id of the newest verified address of the account that takes part as `buyer`.
-    pub fn linked_email(&self, group: &str, buyer: &BuyerId) -> Option<BuyerId> {
-        let hash_key = self.hash_key.as_ref()?;
-        let by_subject = self.accounts.find(hash_key, group, buyer).map(|slot| self.accounts.at(slot));
-        let mut links = by_subject.into_iter().chain(self.accounts.with_email(hash_key, group, buyer));
-        let link = links.next()?;
-
-        // Mail about an address that several accounts have had must not go to one of them.
-        let is_own = by_subject.is_some() || (link.account.buyer() == buyer && links.next().is_none());
-        link.addresses.last().filter(|_| is_own).cloned()
+    /// Returns the id of the verified address of a buyer who takes part under their `sub`.
+    pub fn linked_email(&self, group: &str, subject: &BuyerId) -> Option<BuyerId> {
+        let slot = self.accounts.find(self.hash_key.as_ref()?, group, subject)?;
+        self.accounts.at(slot).addresses.last().cloned()
     }
 
     /// Removes or renews a batch's share of the links that are due.

@@ -64,11 +64,13 @@ pub(super) async fn read_access_entry(
 
     // Boxed, so that these rare cases do not enlarge the future of other polls.
     let response = Box::pin(async {
-        let link = match context.account(&headers, &product_or_group_of(&access_list)) {
-            Some(account) => context.read_link_nearby(&account, deadline).await,
+        let linked = match context.account(&headers, &product_or_group_of(&access_list)) {
+            Some(account) => {
+                context.read_link_nearby(&account, deadline).await.map(|it| account.buyer_in(&it))
+            }
             None => None,
         };
-        match link.map(|link| link.account.buyer().clone()).filter(|linked| *linked != buyer) {
+        match linked.filter(|linked| *linked != buyer) {
             Some(linked) => {
                 query_replica_or_leader(
                     context,

@@ -8,8 +8,8 @@ use std::time::Instant;
 use axum::http::HeaderMap;
 use engine::account::{Account, AccountLink};
 use engine::{
-    BuyerId, Command, DurationMillis, Feature, GroupId, OrderId, ProductId, Query, ReservationId, ShardId,
-    ShardResponse, UnixMillis,
+    BuyerId, Command, ConflictingStatus, DurationMillis, Feature, GroupId, OrderId, ProductId, Query,
+    Refusal, ReservationId, ShardId, ShardResponse, UnixMillis,
 };
 
 use super::context::{HandlerContext, with_deadline};
@@ -43,6 +43,11 @@ pub(crate) fn expect_link(response: ShardResponse) -> Result<AccountLink, Proble
 impl SaleAccount {
     pub(crate) fn query(&self) -> Query {
         Query::Account(Box::new(self.account.clone()))
+    }
+
+    /// Returns the token's id of the kind that `link` has chosen. It is never an earlier address, which may have a new owner.
+    pub(crate) fn buyer_in(&self, link: &AccountLink) -> BuyerId {
+        if link.account.uses_email { self.account.email.clone() } else { self.account.subject.clone() }
     }
 }
 
@@ -110,7 +115,7 @@ impl HandlerContext {
             Some(link) => link,
             None => expect_link(self.query(sale.shard, sale.query(), deadline).await?)?,
         };
-        Ok(link.account.buyer().clone())
+        Ok(sale.buyer_in(&link))
     }
 
     /// Fixes the account's id in the sale, and returns it. `known` is from [`HandlerContext::read_link_nearby`].
@@ -120,15 +125,24 @@ impl HandlerContext {
         known: Option<AccountLink>,
         deadline: Instant,
     ) -> Result<BuyerId, Problem> {
-        if let Some(link) = known.filter(is_settled) {
-            return Ok(link.account.buyer().clone());
-        }
+        let link = match known.filter(is_settled) {
+            Some(link) => link,
+            None => {
+                let shard = sale.shard;
+                let _permit = self
+                    .limiter
+                    .acquire_shard_permit(shard, || self.backend.shard_client.queue_delay(shard))?;
+                let command = Command::LinkAccount(Box::new(sale.account.clone()));
+                expect_link(self.submit(shard, command, None, deadline).await?.response)?
+            }
+        };
 
-        let SaleAccount { account, shard } = sale;
-        let _permit =
-            self.limiter.acquire_shard_permit(shard, || self.backend.shard_client.queue_delay(shard))?;
-        let output = self.submit(shard, Command::LinkAccount(Box::new(account)), None, deadline).await?;
-        Ok(expect_link(output.response)?.account.buyer().clone())
+        // With lanes, the attempt's shard may not have the link, and could not refuse a changed address.
+        let buyer = sale.buyer_in(&link);
+        if buyer != *link.account.buyer() {
+            return Err(Refusal::Conflict(ConflictingStatus::OtherBuyerId).into());
+        }
+        Ok(buyer)
     }
 
     /// Records the address of a buyer who has got units under their `sub`. The buyer does not wait for it, because it
@@ -162,19 +176,12 @@ impl HandlerContext {
             Owned::Reservation(id) => (id.shard(), Query::Reservation(id, None)),
             Owned::Order(id) => (id.shard(), Query::Order(id, None)),
         };
-        let (owner, product) =
-            match self.query_or_refusal(self.check_shard_exists(shard)?, query, deadline).await? {
-                Ok(ShardResponse::Reservation(hold)) => (hold.buyer, hold.product),
-                Ok(ShardResponse::Order(order)) => (order.buyer, order.product),
-                _ => return Ok(buyer),
-            };
-        if owner == buyer || owner == subject {
-            return Ok(owner);
-        }
-        match self.account(headers, &product) {
-            Some(sale) => self.read_buyer(&sale, deadline).await,
-            None => Ok(buyer),
-        }
+        let owner = match self.query_or_refusal(self.check_shard_exists(shard)?, query, deadline).await? {
+            Ok(ShardResponse::Reservation(hold)) => hold.buyer,
+            Ok(ShardResponse::Order(order)) => order.buyer,
+            _ => return Ok(buyer),
+        };
+        Ok(if owner == subject { subject } else { buyer })
     }
 
     /// Like [`HandlerContext::as_owner`], for a caller that may be the shop.
@@ -190,23 +197,9 @@ impl HandlerContext {
         }
     }
 
-    /// Returns the caller's ids besides `buyer`, for a list. Only a sale knows an address that has changed since.
-    pub(crate) async fn other_ids(
-        &self,
-        (headers, deadline): (&HeaderMap, Instant),
-        buyer: &BuyerId,
-        group: Option<&GroupId>,
-    ) -> Vec<BuyerId> {
-        if !self.authenticator.jwts_use_email() {
-            return Vec::new();
-        }
-
-        let mut ids = Vec::from_iter(self.authenticator.ids_in_jwt(headers).map(|(subject, _)| subject));
-        if let Some(sale) = group.and_then(|group| self.account(headers, &ProductId::from(group))) {
-            ids.extend(self.read_link_nearby(&sale, deadline).await.map(|link| link.account.buyer().clone()));
-        }
-        ids.retain(|id| id != buyer);
-        ids.dedup();
-        ids
+    /// Returns the caller's `sub`, if `buyer` is their address.
+    pub(crate) fn other_id(&self, headers: &HeaderMap, buyer: &BuyerId) -> Option<BuyerId> {
+        let ids = self.authenticator.jwts_use_email().then(|| self.authenticator.ids_in_jwt(headers));
+        ids.flatten().map(|(subject, _)| subject).filter(|subject| subject != buyer)
     }
 }

@@ -199,7 +199,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
 
         // A crowd that gets nothing must not write a link for each of its buyers.
         if let Some(link) = known.as_ref().filter(|link| !is_settled(link)) {
-            attempt.set_buyer(context, link.account.buyer().clone());
+            attempt.set_buyer(context, sale.buyer_in(link));
             let forecast = forecast(context, attempt, self.suspicion_level, time::now());
             if forecast.is_some_and(|it| it.refusal.is_some())
                 && let UnverifiedResult::Refused(refusal) =
@@ -219,19 +219,19 @@ async fn ask_for_token(
 ) -> Result<UnverifiedResult, Problem> {
     let TokenAttempt { headers, ref attempt, key, deadline, .. } = *request;
     let has_other_ids = context.authenticator.jwts_use_email();
-    let mut link = None;
+    let mut buyer = None;
     if let Some(sale) = has_other_ids.then(|| context.account(headers, &attempt.product)).flatten() {
-        link = Box::pin(context.read_link_nearby(&sale, deadline)).await.map(Box::new);
-        if link.is_none() {
+        let Some(link) = Box::pin(context.read_link_nearby(&sale, deadline)).await else {
             return Ok(UnverifiedResult::Undecided);
-        }
+        };
+        buyer = Some(sale.buyer_in(&link));
     }
 
     // A winner's retry is replayed only under the id that has won.
     let result = {
         let mut attempt = ReservationAttempt::clone(attempt);
-        if let Some(link) = link {
-            attempt.set_buyer(context, link.account.buyer().clone());
+        if let Some(buyer) = buyer {
+            attempt.set_buyer(context, buyer);
         }
         ask_shard(context, attempt, key, deadline)?
     };

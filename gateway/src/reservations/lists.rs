@@ -240,15 +240,10 @@ pub(crate) async fn list_for_buyer<T: ListItem>(request: ApiRequest) -> Result<R
         catch_up(&context, &request.headers, product, &skipped_shards, request.deadline).await?;
     }
 
-    let other_ids = match &buyer {
-        Some(buyer) => {
-            context.other_ids((&request.headers, request.deadline), buyer, product_group.as_ref()).await
-        }
-        None => Vec::new(),
-    };
+    let other_id = buyer.as_ref().and_then(|buyer| context.other_id(&request.headers, buyer));
     let filter = ListFilter { product: None, group: product_group, reference, buyer: None, status, search };
     let mut pages = Vec::new();
-    for buyer in other_ids.into_iter().map(Some).chain([buyer]) {
+    for buyer in other_id.into_iter().map(Some).chain([buyer]) {
         let filter = ListFilter { buyer, ..filter.clone() };
         pages.push(
             read_page::<T>(&context, request.deadline, filter, skipped_shards.clone(), after, limit).await?,

@@ -67,22 +67,28 @@ async fn address_has_one_limit_in_every_way_to_sign_in() {
     assert_eq!(hold["buyer_id"], ANN);
 
     reserve(&by_email, &mailed, "2").await.assert_problem(403, "limit_reached");
-    reserve(&by_email, &moved_ann(), "3").await.assert_problem(403, "limit_reached");
-    assert_eq!(
-        reserve(&by_sub, &ann(), "4").await.assert_problem(409, "conflict")["reason"],
-        "other_buyer_id"
-    );
+    assert_other_id(reserve(&by_email, &moved_ann(), "3")).await;
+    assert_other_id(reserve(&by_sub, &ann(), "4")).await;
+}
 
-    // The changed address still finds the hold, and a stranger does not.
-    let path = format!("/v1/reservations/{}", hold["id"].as_str().expect("an id"));
-    assert_eq!(
-        listed(&by_email, "/v1/reservations?group=phone", &moved_ann(), "id").await,
-        [hold["id"].clone()]
-    );
-    by_email.get(&path).bearer_token(&moved_ann()).await.assert_status(200);
-    let stranger = token("u-2", "eve@example.org", json!(true));
-    by_email.delete(&path).bearer_token(&stranger).await.assert_problem(404, "not_found");
-    by_email.delete(&path).bearer_token(&moved_ann()).await.assert_status(200);
+async fn assert_other_id(request: TestRequest) {
+    assert_eq!(request.await.assert_problem(409, "conflict")["reason"], "other_buyer_id");
+}
+
+#[tokio::test]
+async fn former_owner_of_an_address_cannot_act_for_its_new_owner() {
+    let (_, by_email, mailed) = nodes(false).await;
+    let first = reserve(&by_email, &ann(), "1").await.string_field("id");
+    by_email.delete(&format!("/v1/reservations/{first}")).bearer_token(&ann()).await.assert_status(200);
+    let hold = reserve(&by_email, &mailed, "2").await.string_field("id");
+
+    assert_other_id(reserve(&by_email, &moved_ann(), "2")).await;
+    assert!(listed(&by_email, "/v1/reservations?group=phone", &moved_ann(), "id").await.is_empty());
+    let path = format!("/v1/reservations/{hold}");
+    for request in [by_email.get(&path), by_email.delete(&path)] {
+        request.bearer_token(&moved_ann()).await.assert_problem(404, "not_found");
+    }
+    by_email.get(&path).bearer_token(&mailed).await.assert_status(200);
 }
 
 #[tokio::test]
@@ -94,10 +100,7 @@ async fn buyer_keeps_what_they_got_under_their_sub() {
         tokio::task::yield_now().await;
     }
 
-    assert_eq!(
-        reserve(&by_email, &mailed, "2").await.assert_problem(409, "conflict")["reason"],
-        "other_buyer_id"
-    );
+    assert_other_id(reserve(&by_email, &mailed, "2")).await;
     reserve(&by_email, &ann(), "3").await.assert_problem(403, "limit_reached");
     assert_eq!(reserve(&by_email, &ann(), "1").await.string_field("id"), hold, "the key is replayed");
 
@@ -120,18 +123,17 @@ async fn person_has_one_place_on_all_nodes() {
         first.post(QUEUE).bearer_token(&ann()).await.assert_status(200);
 
         for node in [&by_sub, &by_email] {
-            for token in [ann(), moved_ann()] {
-                assert_eq!(
-                    node.get(QUEUE).bearer_token(&token).await.assert_status(200)["status"],
-                    "admitted"
-                );
-                node.post(QUEUE).bearer_token(&token).await.assert_status(200);
-            }
+            assert_eq!(node.get(QUEUE).bearer_token(&ann()).await.assert_status(200)["status"], "admitted");
+            node.post(QUEUE).bearer_token(&ann()).await.assert_status(200);
+
+            // A place under `sub` stays with the account, and one under an address stays with that address.
+            let moved = node.post(QUEUE).bearer_token(&moved_ann()).await;
+            assert_eq!(moved.status, if joins_by_email { 409 } else { 200 });
         }
         let access = by_sub.get("/v1/groups/phone/access").bearer_token(ADMIN_TOKEN).await.assert_status(200);
         assert_eq!(access["queue"]["admitted_total"], 1);
-        reserve(&by_email, &moved_ann(), "1").await.assert_status(201);
-        assert_eq!(by_email.delete(QUEUE).bearer_token(&moved_ann()).await.status, 204);
+        reserve(&by_email, &ann(), "1").await.assert_status(201);
+        assert_eq!(by_email.delete(QUEUE).bearer_token(&ann()).await.status, 204);
     }
 }
 
@@ -170,7 +172,7 @@ async fn sold_out_sale_links_nobody_and_replays_its_winner() {
             .await
             .assert_problem(409, "sold_out");
         assert_eq!(linked_email(&by_email, "u-2"), None);
-        assert_eq!(reserve(&by_email, &moved_ann(), "1").await.string_field("id"), hold);
+        assert_eq!(reserve(&by_email, &ann(), "1").await.string_field("id"), hold);
     }
 }
 

@@ -205,8 +205,8 @@ pub(super) fn conflict_problem(state: ConflictingStatus) -> Problem {
             return conflict_with_reason("similar_id", detail);
         }
         ConflictingStatus::OtherBuyerId => {
-            let detail = "this person takes part in the sale under another buyer id; send a token of their account at \
-                 the identity provider, and retry if the nodes are being restarted with another `auth.jwt.buyer_id`";
+            let detail = "this person takes part in the sale under another buyer id; sign in with the account and the address \
+                 that they used first, and retry if the nodes are being restarted with another `auth.jwt.buyer_id`";
             return conflict_with_reason("other_buyer_id", detail);
         }
         ConflictingStatus::DraftInDraw => {

@@ -94,7 +94,7 @@ impl Composer {
         if buyer.email_address().is_some() { self.has_email_ids } else { self.has_identity_provider }
     }
 
-    /// Returns the address with which the buyer last signed in.
+    /// Returns the address with which the buyer signed in.
     pub(super) async fn verified_address(
         &self,
         node: &Node,
@@ -103,11 +103,12 @@ impl Composer {
         buyer: &BuyerId,
     ) -> Option<EmailAddress> {
         let mut id = self.may_have_address(buyer).then(|| buyer.clone())?;
-        if self.has_identity_provider {
-            let (product, buyer) = (product.clone(), buyer.clone());
-            let linked =
-                node.replicas.inspect_shard(shard, move |it| it.linked_email(product.group(), &buyer));
-            id = linked.await.flatten().unwrap_or(id);
+        if id.email_address().is_none() {
+            let product = product.clone();
+            id = node
+                .replicas
+                .inspect_shard(shard, move |shard| shard.linked_email(product.group(), &id))
+                .await??;
         }
         id.email_address()?.parse().ok()
     }
@@ -202,10 +203,8 @@ impl Composer {
                     _ => draft.content.link += &format!("?product={product}"),
                 }
 
-                // A token must reach only the mailbox that it stands for.
-                let own_address = buyer.email_address().filter(|it| it.eq_ignore_ascii_case(&address));
                 let issue = |deadline: UnixMillis| {
-                    own_address.and(self.tokens.as_ref())?.issue(
+                    buyer.email_address().and(self.tokens.as_ref())?.issue(
                         buyer,
                         now(),
                         deadline.after(LINK_TOKEN_GRACE),
