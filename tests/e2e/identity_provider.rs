@@ -309,7 +309,8 @@ const HOLDS: &str = "/v1/products/shoe/reservations";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn turn_is_mailed_to_the_verified_address_and_a_rolling_restart_gives_no_second_limit() {
-    let (provider, key) = (IdentityProvider::start().await, JwtSigningKey::generate("key"));
+    let provider = IdentityProvider::start().await;
+    let key = JwtSigningKey::generate("key");
     provider.publish(Some(&key));
     let token = |name| verified_token(&provider, &key, name);
     let mut cluster = start_with_mail(&provider, engine::MAX_STATE_MACHINE_VERSION, "sub").await;
@@ -349,7 +350,8 @@ async fn turn_is_mailed_to_the_verified_address_and_a_rolling_restart_gives_no_s
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn addresses_become_ids_only_with_the_rules_that_all_nodes_have() {
-    let (provider, key) = (IdentityProvider::start().await, JwtSigningKey::generate("key"));
+    let provider = IdentityProvider::start().await;
+    let key = JwtSigningKey::generate("key");
     provider.publish(Some(&key));
     let token = |name| verified_token(&provider, &key, name);
     let rules = engine::Feature::AccountLinks.version();

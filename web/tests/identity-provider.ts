@@ -24,7 +24,7 @@ export function createCertificates() {
 }
 
 export class IdentityProvider {
-    /** The claims of whoever signs in next. */
+    /** The claims for the next sign-in. */
     account = { sub: "u-1", email: "ann@example.org", email_verified: true };
     lifetimeSeconds = 300;
     allowsOfflineTokens = true;

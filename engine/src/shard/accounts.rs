@@ -81,7 +81,8 @@ impl Shard {
     pub(super) fn check_own_id(&self, product: StorageSlot, buyer: &BuyerId) -> Result<(), Refusal> {
         let hash_key = self.hash_key.as_ref().ok_or(Refusal::NotReady)?;
         let product = self.products.at(product);
-        let (group, sale) = (product.id.group(), product.group_number);
+        let group = product.id.group();
+        let sale = product.group_number;
 
         let has_other_id = |link: &AccountLink| link.ids().any(|id| id != buyer && self.takes_part(sale, id));
         let is_unused_id = if buyer.email_address().is_some() {

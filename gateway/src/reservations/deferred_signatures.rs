@@ -46,7 +46,7 @@ pub(super) struct TokenAttempt<'a, H> {
 struct Forecast {
     /// What the attempt would get if its buyer were unknown to the shard.
     refusal: Option<Refusal>,
-    /// The line's product with the fewest free units. It is `None` if this node does not know the group's mode.
+    /// Of the attempt's products, the one with the fewest free units. It is `None` if this node does not know the group's mode.
     scarcest: Option<Arc<ProductView>>,
 }
 
@@ -107,7 +107,8 @@ impl<'c> AdmittedBuyerRequest<'c> {
         context: &'c HandlerContext,
         request: &TokenAttempt<'_, impl Headers + Sync>,
     ) -> Result<Refusals, Problem> {
-        let (token, attempt) = (request.token, &*request.attempt);
+        let token = request.token;
+        let attempt = &*request.attempt;
         let read_at_us = attempt.read_at_us.map_or(0, NonZeroU64::get);
         let suspicion_level = self.suspicion_level;
         let predict = || forecast(context, attempt, suspicion_level, token.read_at);

@@ -97,7 +97,7 @@ export class BuyerState {
         watch(this.storageKey, () => this.refresh(), signal);
     }
 
-    /** Another tab can have signed in somebody else, who must not get this buyer's requests. */
+    /** Keeps this buyer's token if another tab has signed in a different buyer. */
     private async token(): Promise<string> {
         const token = await currentToken();
         if (String(claims(token).sub) === this.identity.id) this.sentToken = token;

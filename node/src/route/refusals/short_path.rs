@@ -163,7 +163,8 @@ async fn decide_queued(
                 _ = done.await;
             }
             Some(target) if is_worth_a_round(attempt_count) || requests.iter().any(|it| it.is_unverified) => {
-                let (route, leader_term) = (Arc::clone(&route), target.leader.leader_term);
+                let route = Arc::clone(&route);
+                let leader_term = target.leader.leader_term;
                 if route.forwarder.refuser.has_replica() {
                     rounds.spawn(run_short_path_round(route, leader_term, requests));
                 } else {

@@ -57,7 +57,8 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
 
     tasks.spawn(Arc::clone(&mailer).watch_server());
     if let Some(email) = &config.auth.email {
-        let (node, tokens) = (Arc::clone(&tasks.node), email.tokens.clone());
+        let node = Arc::clone(&tasks.node);
+        let tokens = email.tokens.clone();
         let has_identity_provider = config.auth.buyers.jwt().is_some_and(JwtConfig::has_keys);
         tasks.spawn(async move {
             if has_identity_provider {
