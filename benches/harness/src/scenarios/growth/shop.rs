@@ -49,6 +49,7 @@ impl Shop {
             ("PATCH", "/v1/groups/gig", json!({ "carts": true, "limit_per_article": true })),
             ("PUT", "/v1/groups/gig/quotas/hall", json!({ "capacity": 1_000_000, "products": in_quota })),
             ("PUT", "/v1/products/free", product(1_000_000, "none")),
+            ("PATCH", "/v1/groups/free", json!({ "buyers_cancel_free_orders": true })),
             ("PUT", "/v1/products/gone", product(0, "external")),
             ("PUT", "/v1/products/line", plenty.clone()),
             ("PUT", "/v1/products/raffle", plenty),
