@@ -8,8 +8,9 @@ use crate::snapshot::StateSnapshot;
 use crate::types::ProductId;
 use crate::types::list_cursor::ListCursor;
 
-/// Indexes each record by product, by buyer and by its optional reference (an id that the merchant assigns).
+/// Indexes each record by group, by product, by buyer and by its optional reference (an id that the merchant assigns).
 pub(super) struct RecordIndex {
+    by_group: BTreeSet<IndexEntry>,
     by_product: BTreeSet<IndexEntry>,
     /// Carts, by the hash of each product after the first.
     by_line: BTreeSet<IndexEntry>,
@@ -21,6 +22,7 @@ impl RecordIndex {
     pub(super) fn new<T: ListedRecord>(state: &StateSnapshot) -> RecordIndex {
         let records = || T::records_in(state).enumerate();
         RecordIndex {
+            by_group: records().map(|(slot, record)| group_entry(state, slot, record)).collect(),
             by_product: records().map(|(slot, record)| product_entry(state, slot, record)).collect(),
             by_line: records().flat_map(|(slot, record)| line_entries(state, slot, record)).collect(),
             by_buyer: records().map(|(slot, record)| buyer_entry(state, slot, record)).collect(),
@@ -39,6 +41,7 @@ impl RecordIndex {
                     after.map(|record| make_entry(new, slot, record)),
                 )
             };
+            replace_entry(&mut self.by_group, old_and_new_entries(group_entry));
             replace_entry(&mut self.by_product, old_and_new_entries(product_entry));
             for entry in before.into_iter().flat_map(|record| line_entries(old, slot, record)) {
                 self.by_line.remove(&entry);
@@ -74,9 +77,10 @@ impl RecordIndex {
                 (&self.by_product, product_slots.get(id).copied().into_iter().collect())
             }
             ListFilter { group: Some(group), .. } => {
-                (&self.by_product, group.products_in(product_slots, None).copied().collect())
+                let member = group.products_in(product_slots, None).next();
+                (&self.by_group, Vec::from_iter(member.map(|&slot| state.products.at(slot).group_number)))
             }
-            _ => (&self.by_product, self.products_with_records()),
+            _ => (&self.by_group, self.groups_with_records()),
         };
 
         let status = filter.status.map(T::status_code);
@@ -92,15 +96,19 @@ impl RecordIndex {
         )
     }
 
-    /// Returns the products that have records. This is cheaper than scanning every product, because most
-    /// products in a large catalog have none.
-    fn products_with_records(&self) -> Vec<StorageSlot> {
-        let next_product = |product| {
-            let start = IndexEntry { bucket: BucketKey::new(product, 0), sort_key: 0, slot: 0 };
-            self.by_product.range(start..).next().map(|entry| entry.bucket.indexed_value())
+    /// Most groups of a large shop have none, because old records leave memory.
+    fn groups_with_records(&self) -> Vec<u32> {
+        let next_group = |group| {
+            let start = IndexEntry { bucket: BucketKey::new(group, 0), sort_key: 0, slot: 0 };
+            self.by_group.range(start..).next().map(|entry| entry.bucket.indexed_value())
         };
-        std::iter::successors(next_product(0), |product| next_product(product + 1)).collect()
+        std::iter::successors(next_group(0), |group| next_group(group + 1)).collect()
     }
+}
+
+fn group_entry<T: ListedRecord>(state: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
+    let IndexKeys { product_slot, status_code, cursor, .. } = record.index_keys();
+    IndexEntry::new(BucketKey::new(state.products.at(product_slot).group_number, status_code), cursor, slot)
 }
 
 fn product_entry<T: ListedRecord>(_: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
@@ -159,7 +167,7 @@ pub(super) fn short_hash(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
 
-/// The key shared by all entries with the same status and indexed value. The indexed value is a product's
+/// The key shared by all entries with the same status and indexed value. The indexed value is a group's number, a product's
 /// storage slot, or the hash of a buyer id or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BucketKey(u32);

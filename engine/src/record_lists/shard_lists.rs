@@ -70,7 +70,7 @@ impl ShardListIndex {
         &self.state
     }
 
-    /// Builds an index before its first use. Except for a search's, this takes up to a microsecond and 35 to 70 bytes
+    /// Builds an index before its first use. Except for a search's, this takes up to a microsecond and 50 to 90 bytes
     /// per reservation or order.
     pub fn build(&self, kind: ListKind) {
         match kind {
@@ -164,8 +164,8 @@ impl<T> ListPage<T> {
 /// record's cursor never changes. The exception is a record whose status changes while the list is filtered
 /// by status.
 ///
-/// Cost: one index scan per status, plus one step per item. Without a product or buyer filter, the scans are
-/// repeated for every product that has records. With both filters, the buyer's records of other products are
+/// Cost: one index scan per status, plus one step per item. Without a filter, the scans are repeated for every
+/// group that has records. With both a product and a buyer, the buyer's records of other products are
 /// read and skipped.
 pub fn list_reservations<'a>(
     shards: impl IntoIterator<Item = &'a ShardListIndex>,
