@@ -92,12 +92,16 @@ impl ApplyContext<'_> {
             shard.products.move_units(product, from, to, units)?;
             if shard.products.at(product).quota_room.is_some() {
                 shard.quotas.move_units((product, units), from, to, &mut shard.products);
-                // A waitlist makes its offers from the products' copies of their room, so these must not lag. Older
-                // rules update them after every move.
-                if !shard.has(Feature::HoldRuns) || shard.has_waitlists(product) {
-                    shard.quotas.update_products(&mut shard.products);
-                }
             }
+        }
+
+        // A waitlist makes its offers from the products' copies of their room, so these must not lag. Older
+        // rules update them after every move. All lines are in one group.
+        if shard.quotas.has_lagging_products()
+            && (!shard.has(Feature::HoldRuns)
+                || lines.first().is_some_and(|line| shard.has_waitlists(line.0)))
+        {
+            shard.quotas.update_products(&mut shard.products);
         }
         Ok(())
     }

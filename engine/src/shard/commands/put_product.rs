@@ -247,15 +247,12 @@ fn check_lane_conflicts(
     let member = shard.sales.find(command.product.group()).map(|sale| sale.first_product);
     let group_has_lanes = member.is_some_and(|member| products.has_lanes_in_group_of(member));
 
-    let has_group_limit =
-        |product: &Product| !product.archived && product.terms.max_per_buyer_in_group.is_some();
     let conflicts_with_limit = if command.terms.max_per_buyer_in_group.is_some() {
         has_lanes || group_has_lanes
     } else {
-        // Scan the product group for such limits only when its first product with lanes is added.
         has_lanes
             && !group_has_lanes
-            && member.is_some_and(|member| products.iter_same_group(member).any(has_group_limit))
+            && member.is_some_and(|member| products.limit_over_group(member).is_some())
     };
     if conflicts_with_limit {
         return Err(Refusal::Conflict(ConflictingStatus::LanesWithGroupLimit));

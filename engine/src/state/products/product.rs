@@ -275,8 +275,8 @@ pub(crate) struct Products {
     /// The groups that have or had a queue, a draw or a waitlist.
     groups_with_access_lists: BTreeSet<u32>,
     groups_with_lanes: BTreeSet<u32>,
-    /// The groups in which a product may have [`SaleTerms::max_per_buyer_in_group`].
-    groups_with_limits: BTreeSet<u32>,
+    /// The group, the limit and the slot of each product with [`SaleTerms::max_per_buyer_in_group`].
+    products_with_group_limit: BTreeSet<(u32, u32, StorageSlot)>,
     /// The group and the slot of each product that names an article.
     products_with_article: BTreeSet<(u32, StorageSlot)>,
     /// The products that changed and belong to a group in `groups_with_access_lists`. A change may let
@@ -410,6 +410,9 @@ impl Products {
     pub(crate) fn revise(&mut self, slot: StorageSlot, terms: SaleTerms, details: ProductDetails) {
         let product = self.records.at_mut(slot);
         debug_assert!(product.tracking.is_digest_stale, "the state hash covers the terms");
+        if let Some(limit) = product.terms.max_per_buyer_in_group {
+            self.products_with_group_limit.remove(&(product.group_number, limit, slot));
+        }
         product.details = OmittedIfDefault(details);
         product.catalog_digest = digest_of_catalog_data(&product.id, &terms, &product.details);
         product.terms = terms;
@@ -419,7 +422,9 @@ impl Products {
 
     fn index_terms(&mut self, slot: StorageSlot) {
         let Product { group_number, ref terms, ref details, .. } = *self.records.at(slot);
-        self.groups_with_limits.extend(terms.max_per_buyer_in_group.and(Some(group_number)));
+        if let Some(limit) = terms.max_per_buyer_in_group {
+            self.products_with_group_limit.insert((group_number, limit, slot));
+        }
         if details.article.is_some() {
             self.products_with_article.insert((group_number, slot));
         } else {
@@ -435,9 +440,10 @@ impl Products {
     /// Returns the highest limit over the group that one of its products has. A buyer who takes that product last
     /// passes the others.
     pub(crate) fn limit_over_group(&self, member: StorageSlot) -> Option<u32> {
-        self.groups_with_limits.get(&self.at(member).group_number)?;
-        let products = self.iter_same_group(member).filter(|product| !product.archived);
-        products.filter_map(|product| product.terms.max_per_buyer_in_group).max()
+        let group = self.at(member).group_number;
+        let limits =
+            self.products_with_group_limit.range((group, 0, 0)..=(group, u32::MAX, StorageSlot::MAX));
+        limits.rev().find_map(|&(_, limit, slot)| (!self.at(slot).archived).then_some(limit))
     }
 
     /// Marks the group of the product in `slot` as having access lists.
