@@ -53,7 +53,7 @@ pub trait Platform: Sync {
     /// Describes what an operator loses with this implementation, if anything.
     fn limitations(&self) -> Option<&'static str>;
 
-    /// Opens an existing file for block-aligned writes that bypass the page cache. Returns `None` if that is
+    /// Opens an existing file for block-aligned I/O that bypasses the page cache. Returns `None` if that is
     /// not supported or fails.
     fn open_for_direct_io(&self, path: &Path) -> Option<File>;
 

@@ -40,7 +40,7 @@ impl Platform for Linux {
 
     fn open_for_direct_io(&self, path: &Path) -> Option<File> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
-        File::options().write(true).custom_flags(flags).open(path).ok()
+        File::options().read(true).write(true).custom_flags(flags).open(path).ok()
     }
 
     fn limit_unsent_data(&self, socket: BorrowedFd<'_>, timeout: Duration) -> io::Result<()> {

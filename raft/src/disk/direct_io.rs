@@ -1,9 +1,10 @@
-//! Direct I/O (`O_DIRECT`) for writes of whole blocks.
+//! Direct I/O (`O_DIRECT`) for whole blocks.
 //!
 //! Direct writes bypass the page cache. A node rarely reads back its Raft log or snapshots, so caching them
 //! gains little, and a buffered snapshot write would evict everything else from the cache.
 
 use std::cell::RefCell;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::{fs, io};
 
@@ -21,7 +22,7 @@ thread_local! {
     static BOUNCE_BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A file opened for direct writes. Other handles may use buffered I/O on the same file; the kernel keeps
+/// A file opened for direct I/O. Other handles may use buffered I/O on the same file; the kernel keeps
 /// direct and buffered I/O coherent.
 pub(super) struct DirectFile(fs::File);
 
@@ -34,6 +35,10 @@ impl DirectFile {
 
     pub(super) fn is_same_as(&self, file: &fs::File) -> bool {
         matches!((self.0.metadata(), file.metadata()), (Ok(own), Ok(other)) if is_same_file(&own, &other))
+    }
+
+    pub(super) fn read_blocks(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.0.read_exact_at(buffer, offset)
     }
 
     /// Writes as many leading whole blocks of `bytes` as possible and returns the number of bytes written.

@@ -90,6 +90,12 @@ pub trait File: Send + Sync {
     /// Returns `UnexpectedEof` if the file is too short to fill the buffer.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 
+    /// Like [`File::read_at`], for data that is read only once. If the buffer and the offset are aligned to 4 KiB, it
+    /// saves the page cache's memory and a copy.
+    fn read_uncached_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.read_at(offset, buffer)
+    }
+
     /// Writes all of `bytes` at `offset`. The write is durable only after [`File::sync`].
     ///
     /// # Errors

@@ -200,6 +200,15 @@ impl File for RealFile {
         self.file.read_exact_at(buffer, offset)
     }
 
+    fn read_uncached_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        match self.direct_io_file.as_ref().map(|direct| direct.read_blocks(offset, buffer)) {
+            // The device needs another alignment.
+            Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.read_at(offset, buffer),
+            Some(result) => result,
+            None => self.read_at(offset, buffer),
+        }
+    }
+
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let written = match &self.direct_io_file {
             Some(direct) => direct.write_blocks(offset, bytes)?,

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use super::error::Error;
 use super::replay::ReplayState;
 use super::segment::{self, PAGE_BYTES, Segment, SegmentPosition};
-use super::segment_reader::SegmentReader;
+use super::segment_reader::{LaterFrame, SegmentReader};
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
 use super::{doubt, frame};
 use crate::disk::Disk;
@@ -104,13 +104,6 @@ pub(super) fn replay_until_damage(
     (scanner.replay_state, result)
 }
 
-/// A frame header whose sequence number is higher than the expected one. It proves that a synced frame was
-/// lost.
-struct LaterFrame {
-    offset: u32,
-    sequence: u64,
-}
-
 #[derive(Default)]
 struct SegmentScanner<'a> {
     segments: &'a [Arc<Segment>],
@@ -158,22 +151,28 @@ impl<'a> SegmentScanner<'a> {
         }
 
         segment.frames_end.store(self.next_frame_offset, Ordering::Release);
-        self.check_no_later_frame(reader, self.next_frame_offset)
+        let later_frame = reader.first_later_frame(self.next_frame_offset, self.expected_sequence())?;
+        self.check_no_later_frame(reader, self.next_frame_offset, later_frame)
     }
 
-    /// Checks that no frame at or after offset `from` has a higher sequence number than expected. If a header
+    /// Fails if the search from offset `from` on has found a `later_frame`. If a header
     /// with the expected number is at `from`, records it as a torn frame.
     ///
     /// Frame n + 1 is written only after frame n is synced, so a higher number means that synced data was
     /// lost. Only headers are checked, because the later frame's body may be corrupt too.
-    fn check_no_later_frame(&mut self, reader: &mut SegmentReader<'_>, from: u32) -> Result<(), Error> {
+    fn check_no_later_frame(
+        &mut self,
+        reader: &mut SegmentReader<'_>,
+        from: u32,
+        later_frame: Option<LaterFrame>,
+    ) -> Result<(), Error> {
         let segment = reader.segment;
         let header = reader.header_at(from)?;
         if header.is_some_and(|header| header.sequence == self.expected_sequence()) {
             self.torn_frame_position.get_or_insert(SegmentPosition { segment: segment.number, offset: from });
         }
 
-        match self.first_later_frame(reader, from)? {
+        match later_frame {
             Some(LaterFrame { offset, sequence }) => Err(self.corruption_error(format!(
                 "no valid frame at this offset, but {} contains later frame {sequence} at byte {offset}",
                 segment.path.display()
@@ -185,22 +184,6 @@ impl<'a> SegmentScanner<'a> {
     /// Returns the sequence number of the next frame. A new log starts at 1.
     fn expected_sequence(&self) -> u64 {
         self.replay_state.next_sequence.unwrap_or(1)
-    }
-
-    fn first_later_frame(
-        &self,
-        reader: &mut SegmentReader<'_>,
-        from: u32,
-    ) -> Result<Option<LaterFrame>, Error> {
-        // A damaged frame's length cannot be trusted, so try every page on which a frame could start.
-        for offset in (from..reader.segment.size_bytes).step_by(PAGE_BYTES as usize) {
-            if let Some(header) = reader.header_at(offset)?
-                && header.sequence > self.expected_sequence()
-            {
-                return Ok(Some(LaterFrame { offset, sequence: header.sequence }));
-            }
-        }
-        Ok(None)
     }
 
     fn corruption_error(&self, reason: String) -> Error {
@@ -227,14 +210,14 @@ impl<'a> SegmentScanner<'a> {
             if checked_index > index {
                 reader = open_durable(segment)?;
             }
-            let later_frame = self.first_later_frame(&mut reader, PAGE_BYTES)?;
+            let later_frame = reader.first_later_frame(PAGE_BYTES, self.expected_sequence())?;
             if checked_index == index && later_frame.is_some_and(|later| later.offset != PAGE_BYTES) {
                 // This segment has valid frame headers after an unreadable start, so report the corruption
                 // here instead of in the previous segment.
                 self.segment_index = index;
                 self.next_frame_offset = PAGE_BYTES;
             }
-            self.check_no_later_frame(&mut reader, PAGE_BYTES)?;
+            self.check_no_later_frame(&mut reader, PAGE_BYTES, later_frame)?;
         }
         Ok(())
     }

@@ -12,6 +12,14 @@ use super::segment::{PAGE_BYTES, Segment};
 /// The size of a read, unless a frame is larger.
 const WINDOW_BYTES: u32 = 1 << 20;
 
+/// A frame header whose sequence number is higher than the expected one. It proves that a synced frame was
+/// lost.
+#[derive(Clone, Copy)]
+pub(super) struct LaterFrame {
+    pub(super) offset: u32,
+    pub(super) sequence: u64,
+}
+
 pub(super) struct SegmentReader<'a> {
     pub(super) segment: &'a Arc<Segment>,
     window: Bytes,
@@ -28,6 +36,32 @@ impl<'a> SegmentReader<'a> {
     pub(super) fn header_at(&mut self, offset: u32) -> Result<Option<FrameHeader>, Error> {
         let bytes = self.read(offset, frame::HEADER_BYTES as u64)?;
         Ok(bytes.and_then(|bytes| FrameHeader::decode(&bytes, self.segment.checksum_seed)))
+    }
+
+    /// Tries every page from offset `from` on, because a damaged frame's length cannot be trusted. At each start, this reads
+    /// all of the log's unused space, which is not needed again.
+    pub(super) fn first_later_frame(
+        &self,
+        from: u32,
+        expected_sequence: u64,
+    ) -> Result<Option<LaterFrame>, Error> {
+        const PAGE: usize = PAGE_BYTES as usize;
+        let Segment { file, path, size_bytes, checksum_seed, .. } = &**self.segment;
+        let mut buffer = vec![0; WINDOW_BYTES as usize + PAGE];
+        let padding = buffer.as_ptr().addr().wrapping_neg() % PAGE;
+
+        for start in (from..*size_bytes).step_by(WINDOW_BYTES as usize) {
+            let window = &mut buffer[padding..][..WINDOW_BYTES.min(size_bytes - start) as usize];
+            file.read_uncached_at(start.into(), window).map_err(Error::io("read", path))?;
+            for (offset, page) in (start..).step_by(PAGE).zip(window.chunks(PAGE)) {
+                if let Some(FrameHeader { sequence, .. }) = FrameHeader::decode(page, *checksum_seed)
+                    && sequence > expected_sequence
+                {
+                    return Ok(Some(LaterFrame { offset, sequence }));
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the frame at `offset` if it is intact and has the number `sequence` (any, if `None`).
