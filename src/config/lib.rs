@@ -50,7 +50,7 @@ pub use jwt::{JwtConfig, JwtKeyLocation, JwtKeySource};
 pub use limits::CaptchaConfig;
 pub use mail::{MAIL_CONSUMERS, MailConfig, MailDestination, parse_mailbox};
 pub use messages::{fill, parse_language};
-pub use nodes::NodeSection;
+pub use nodes::{ListenerConfig, NodeSection};
 pub use sale_page::ShopConfig;
 pub use secret::{Error as SecretError, Secret, env_var};
 pub use tls::{CertKeyPaths, TlsConfig, TlsPaths};

@@ -15,6 +15,7 @@ mod gateway_sync;
 pub mod import_process;
 mod jwt_keys;
 mod list_endpoints;
+mod listeners;
 pub mod logging;
 mod memory;
 mod memory_monitor;
@@ -36,7 +37,6 @@ mod upkeep;
 mod volume;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -48,6 +48,7 @@ use events::EventDeliveryTasks;
 use gateway::{Backend, Gateway};
 use jwt_keys::JwtKeyWatcher;
 use list_endpoints::{ListCache, ListWorkers};
+use listeners::Listeners;
 use memory_monitor::MemoryMonitor;
 use node::jobs::payments::{PaymentWorker, ProviderHandle};
 use node::replica::shard::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
@@ -57,7 +58,6 @@ use raft::data_dir;
 use raft::disk::Disk;
 use scheduled_backups::ScheduledBackups;
 use threads::HttpWorkerThreads;
-use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle, LocalOptions};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -70,7 +70,7 @@ use upkeep::UpkeepMonitor;
 pub const HAS_FAULT_INJECTION: bool = node::CAN_INJECT_BUGS || telemetry::wall_clock::CAN_OFFSET;
 
 use config::tls_files::NodeCertificates;
-use config::{Config, NodeSection as NodeSettings, node_config, outbound_http};
+use config::{Config, node_config, outbound_http};
 use platform::signals;
 
 /// At shutdown, how often to check whether the task that lists reservations and orders has dropped its
@@ -157,8 +157,7 @@ async fn serve(
 ) -> Result<Stop, Error> {
     let node_settings = config.node(id)?;
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
-    let listening_since_us = platform::micros_since_boot();
-    let listeners = Listeners::bind(node_settings, config.nodes.len() == 1).await?;
+    let listeners = Listeners::bind(node_settings, config.nodes.len() == 1)?;
 
     memory::configure_allocator();
     let memory_limit = memory::effective_memory_limit(config.limits.memory_bytes);
@@ -206,6 +205,7 @@ async fn serve(
     // Huge pages avoid most page faults while the stored state loads, so they stay enabled until here.
     memory::disable_huge_pages();
     let node = Arc::new(node);
+    let listeners = listeners.clients.listen()?;
 
     let (list_cache, list_workers) = ListCache::start(&node);
     let is_draining = Arc::new(AtomicBool::new(false));
@@ -227,7 +227,7 @@ async fn serve(
         tls,
         http_runtimes,
         captcha_client,
-        listening_since_us,
+        listeners.listening_since_us,
         memory_limit,
     );
     let backend = build_backend(
@@ -397,43 +397,4 @@ fn build_backend(
         access: Arc::new(access_backend::NodeAccessBackend::new(node)),
         stats_source: Arc::new(stats::SaleStatsReader::new(node)),
     }
-}
-
-/// A node's sockets. They are bound before storage is opened, so that a port conflict fails fast.
-struct Listeners {
-    http: TcpListener,
-    peer: Option<TcpListener>,
-    admin: Option<TcpListener>,
-}
-
-impl Listeners {
-    async fn bind(node: &NodeSettings, is_single_node: bool) -> Result<Listeners, Error> {
-        let admin = match &node.admin {
-            Some(admin) => Some(listen("admin", node.id, admin.listen).await?),
-            None => None,
-        };
-        Ok(Listeners {
-            http: listen("http", node.id, node.http.listen).await?,
-            peer: match &node.peer {
-                Some(peer) => match listen("peer", node.id, peer.listen).await {
-                    Err(error) if is_single_node => {
-                        tracing::warn!(%error, "running without a peer port, so no node can be added");
-                        None
-                    }
-                    result => Some(result?),
-                },
-                None => None,
-            },
-            admin,
-        })
-    }
-}
-
-async fn listen(listener_name: &'static str, node: u64, address: SocketAddr) -> Result<TcpListener, Error> {
-    TcpListener::bind(address).await.map_err(|cause| Error::Listen {
-        listener: listener_name,
-        node,
-        address,
-        cause,
-    })
 }

@@ -9,7 +9,8 @@ use node::{DataLoss, NodeEnvironment};
 use raft::disk::Disk;
 use tracing::warn;
 
-use crate::{Error, listen, volume};
+use crate::listeners::listen_for_peers;
+use crate::{Error, volume};
 
 /// Returns once the node may start again, because it is admitted or its volume has appeared. Fails with `error` if the
 /// cluster does not take it back.
@@ -40,7 +41,7 @@ pub(super) async fn apply(
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let tls = certificates.as_ref().and_then(NodeCertificates::peer_tls);
     let env = NodeEnvironment { disk: Arc::clone(&disk), tls, ..NodeEnvironment::real() };
-    let listener = Box::new(listen("peer", id, peer.listen).await?);
+    let listener = Box::new(listen_for_peers(id, peer.listen)?);
 
     let outcome = tokio::select! {
         outcome = applicant::apply(env, node_config::build_node_config(config, settings), listener, loss) => outcome,
