@@ -5,7 +5,7 @@ use std::slice;
 use std::time::Duration;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use base64::engine::general_purpose;
 use engine::{BuyerId, UnixMillis};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -167,11 +167,21 @@ impl ClaimsPolicy {
     }
 }
 
+cfg_select! {
+    any(target_arch = "x86_64", target_arch = "aarch64") => {
+        static PAYLOAD_BASE64: std::sync::LazyLock<base64::engine::Simd> =
+            std::sync::LazyLock::new(|| base64::engine::Simd::url_safe(general_purpose::NO_PAD));
+    }
+    _ => {
+        use general_purpose::URL_SAFE_NO_PAD as PAYLOAD_BASE64;
+    }
+}
+
 /// Returns `None` unless the token has three parts.
 fn decode_payload(token: &[u8]) -> Option<Vec<u8>> {
     let mut dots = memchr::memchr_iter(b'.', token);
     let payload = &token[dots.next()? + 1..dots.next()?];
-    dots.next().is_none().then(|| URL_SAFE_NO_PAD.decode(payload).ok())?
+    dots.next().is_none().then(|| PAYLOAD_BASE64.decode(payload).ok())?
 }
 
 /// Raw claims, before type checking.
