@@ -6,8 +6,8 @@
 //! also parked if its lane has too few units ([`super::stock_lane_shortage`]).
 
 use engine::{
-    AttemptCheck, Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard,
-    ShardResponse, UnixMillis,
+    AttemptCheck, Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, ProductId, Proposal, Refusal,
+    Shard, ShardResponse, UncommittedStockClaim, UnixMillis,
 };
 use smallvec::SmallVec;
 
@@ -40,6 +40,13 @@ enum Load {
         has_payment_slot: bool,
     },
     Overloaded,
+}
+
+/// Where a new command waits.
+enum Place {
+    Queue(Option<UncommittedStockClaim>),
+    /// Among the requests for this product's units.
+    Parked(ProductId),
 }
 
 impl<R> LeaderState<R> {
@@ -121,21 +128,17 @@ impl<R> LeaderState<R> {
             return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
         }
 
-        let proposal = match request.op {
+        let (command, key) = match &request.op {
             // The other lanes would take this lane's stock as proof that the product is sold out.
             ShardOp::Query(engine::Query::Lane(_)) if self.refusals.has_overdue_timers() => {
                 return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
             }
             ShardOp::Query(query) => {
-                return self.refusals.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)));
+                return self.refusals.reply_when_confirmed(ctx, waiter, query_reply(engine.query(query)));
             }
-            ShardOp::Command(command, key_fingerprint) => {
-                Proposal { command, key_fingerprint, not_after: waiter.deadline }
-            }
+            ShardOp::Command(command, key) => (command, key.as_ref()),
         };
 
-        let command = &proposal.command;
-        let key = proposal.key_fingerprint.as_ref();
         if command.required_state_machine_version() > engine.state_machine_version() {
             return self.refuse(ctx, key, SmallVec::from([waiter]), &Refusal::NotReady);
         }
@@ -152,13 +155,32 @@ impl<R> LeaderState<R> {
         let Some(waiter) = self.check_duplicates(engine, ctx, command, key, request.sent_at, waiter) else {
             return;
         };
-        match self.check_load(engine, command, key, now) {
-            Load::Admitted { has_payment_slot } => {
-                self.enqueue_or_park(check, ctx, proposal, buyer_hash, waiter, has_payment_slot);
+        let Load::Admitted { has_payment_slot } = self.check_load(engine, command, key, now) else {
+            return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
+        };
+
+        let place = match self.find_place(check, ctx, command, key.is_some(), buyer_hash) {
+            Ok(place) => place,
+            // Another lane serves this buyer and will decide the request, so do not record the idempotency
+            // key as refused here.
+            Err(refusal @ Refusal::WrongLane { .. }) => {
+                return self.refuse(ctx, None, SmallVec::from([waiter]), &refusal);
             }
-            Load::Overloaded => {
-                ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded))
+            Err(refusal) => return self.refuse(ctx, key, SmallVec::from([waiter]), &refusal),
+        };
+        let mut meta = self.register_waiter(key, waiter, has_payment_slot);
+
+        // A command is large, so it stays in the request until here.
+        let ShardOp::Command(command, key_fingerprint) = request.op else {
+            unreachable!("a query has returned")
+        };
+        let proposal = Proposal { command, key_fingerprint, not_after: request.not_after };
+        match place {
+            Place::Queue(claim) => {
+                meta.claim = claim;
+                self.enqueue(proposal, meta);
             }
+            Place::Parked(product) => self.parked_requests.park(product, PendingProposal { proposal, meta }),
         }
     }
 
@@ -227,77 +249,44 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
+    /// A new command is queued. A reservation request is parked instead if uncommitted requests have claimed the
     /// units that it needs, if its lane is short of units, or if others are already parked for its product.
     ///
     /// A refusal here does not need to release a payment slot. Only commands that the shard's current state
     /// accepts get a slot, and this function refuses only commands that the same state rejects.
-    fn enqueue_or_park(
-        &mut self,
+    fn find_place(
+        &self,
         check: &mut AttemptCheck<'_>,
-        ctx: &mut CoreContext<'_, R>,
-        proposal: Proposal,
+        ctx: &CoreContext<'_, R>,
+        command: &Command,
+        has_key: bool,
         buyer_hash: Option<u64>,
-        waiter: Waiter<R>,
-        has_payment_slot: bool,
-    ) {
+    ) -> Result<Place, Refusal> {
         let engine = check.shard();
-        let Some(reservation_attempt) = proposal.command.reservation_attempt() else {
-            if engine.is_target_missing(&proposal.command) {
-                return self.refuse(
-                    ctx,
-                    proposal.key_fingerprint.as_ref(),
-                    SmallVec::from([waiter]),
-                    &Refusal::NotFound,
-                );
+        let Some(reservation_attempt) = command.reservation_attempt() else {
+            if engine.is_target_missing(command) {
+                return Err(Refusal::NotFound);
             }
-            if let (Command::Access(command), Some(key)) =
-                (proposal.command.unrecorded(), &proposal.key_fingerprint)
-                && let Some(Err(refusal)) = engine.answer_without_log_entry(command)
-            {
-                return self.refuse(ctx, Some(key), SmallVec::from([waiter]), &refusal);
+            if has_key && let Command::Access(command) = command.unrecorded() {
+                engine.answer_without_log_entry(command).transpose()?;
             }
-            if let Err(refusal) =
-                engine.check_draw_change(&proposal.command, UnixMillis(ctx.clock_reading.wall_ms))
-            {
-                return self.refuse(
-                    ctx,
-                    proposal.key_fingerprint.as_ref(),
-                    SmallVec::from([waiter]),
-                    &refusal,
-                );
-            }
-
-            let claim = outgoing_claim(engine, &proposal.command);
-            let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
-            return self.enqueue(proposal, ProposalMeta { claim, ..meta });
+            engine.check_draw_change(command, UnixMillis(ctx.clock_reading.wall_ms))?;
+            return Ok(Place::Queue(outgoing_claim(engine, command)));
         };
 
         let product = &reservation_attempt.reserve.product;
-        match check.check(reservation_attempt, proposal.key_fingerprint.is_some(), buyer_hash) {
-            // Another lane serves this buyer and will decide the request, so do not record the idempotency
-            // key as refused here.
-            Err(refusal @ Refusal::WrongLane { .. }) => {
-                self.refuse(ctx, None, SmallVec::from([waiter]), &refusal)
-            }
-            Err(refusal) if !is_lane_short(engine, product, &refusal) => {
-                self.refuse(ctx, proposal.key_fingerprint.as_ref(), SmallVec::from([waiter]), &refusal);
-            }
+        match check.check(reservation_attempt, has_key, buyer_hash) {
+            Err(refusal) if !is_lane_short(engine, product, &refusal) => Err(refusal),
             // A request that fits must still not overtake one that is parked for the same units.
             Ok(availability)
                 if (self.parked_requests.len() == 0
                     || !self.parked_requests.has_product(engine.competing_product(product)))
                     && self.stock_claims.allows(&availability) =>
             {
-                let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
-                self.enqueue(proposal, ProposalMeta { claim: Some(availability.claim), ..meta });
+                Ok(Place::Queue(Some(availability.claim)))
             }
             // The units are claimed by commands that may yet fail, or another lane may have some.
-            Ok(_) | Err(_) => {
-                let product = engine.competing_product(product).clone();
-                let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
-                self.parked_requests.park(product, PendingProposal { proposal, meta });
-            }
+            Ok(_) | Err(_) => Ok(Place::Parked(engine.competing_product(product).clone())),
         }
     }
 
@@ -388,7 +377,7 @@ impl<R> LeaderState<R> {
     #[inline(always)]
     fn register_waiter(
         &mut self,
-        proposal: &Proposal,
+        key: Option<&IdempotencyFingerprint>,
         waiter: Waiter<R>,
         has_payment_slot: bool,
     ) -> ProposalMeta<R> {
@@ -398,7 +387,7 @@ impl<R> LeaderState<R> {
             arrived_at_us: self.current_arrived_at_us,
             has_payment_slot,
         };
-        match &proposal.key_fingerprint {
+        match key {
             Some(key) => {
                 let join_result = self.inflight_keys.join(key, waiter);
                 debug_assert!(
