@@ -59,6 +59,7 @@ impl CliError {
                 matches!(error, serve::Error::Config(_) | serve::Error::LostCluster { .. })
             }
             CliError::ConfigCheck(error) => matches!(error, cli::config_check::Error::Config(_)),
+            CliError::Init(cli::init::Error::Certificates(error)) => error.is_usage_error(),
             CliError::Init(error) => matches!(error, cli::init::Error::Usage(_)),
             CliError::Client(error) => error.is_usage_error(),
             CliError::Backup(error) => error.is_usage_error(),

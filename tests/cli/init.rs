@@ -41,6 +41,89 @@ fn default_backups_are_outside_the_data_and_open_to_the_systemd_unit() {
     assert!(unit.contains("\nReadWritePaths=-/var/backups/flashsale\n"));
 }
 
+fn init_cluster(dir: &Path, flags: &str) -> CliOutput {
+    let args = ["init", "--dir", path_str(dir)].into_iter().chain(flags.split_whitespace());
+    run_flashsale(&Vec::from_iter(args), &[])
+}
+
+fn read(dir: &Path, name: &str) -> String {
+    fs::read_to_string(dir.join(name)).expect(name)
+}
+
+#[test]
+fn each_node_of_the_guides_cluster_gets_a_private_directory_that_is_enough_to_start_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let dir = dir.path();
+    let guide = include_str!("../../docs/operate/install.md").replace("\\\n", "");
+    let flags = guide.lines().find_map(|line| line.trim().strip_prefix("flashsale init")).expect("a command");
+    init_cluster(dir, flags).assert_success();
+
+    let ca_key = read(dir, "tls/ca.key");
+    for id in ["1", "2", "3"] {
+        let machine = tempfile::tempdir().expect("a directory");
+        let node = machine.path().join("node");
+        fs::rename(dir.join(format!("node-{id}")), &node).expect("the node has a directory");
+        assert_eq!(fs::metadata(&node).expect("it exists").permissions().mode() & 0o777, 0o700);
+        let tls_files = Vec::from_iter(fs::read_dir(node.join("tls")).expect("a directory").flatten());
+        assert_eq!(tls_files.len(), 3);
+        assert!(tls_files.iter().all(|file| fs::read_to_string(file.path()).expect("a file") != ca_key));
+        assert!(read(&node, "install").contains(&format!("\nmark='/var/lib/flashsale/node-{id}.mark'\n")));
+
+        let secrets = read(&node, "tokens.env");
+        let env =
+            Vec::from_iter(secrets.lines().filter_map(|line| line.strip_suffix('\'')?.split_once("='")));
+        let config = node.join("cluster.toml");
+        run_flashsale(&["config", "check", "--config", path_str(&config), "--node", id], &env)
+            .assert_success();
+    }
+    assert_eq!(read(dir, "proxy/flashsale.conf"), include_str!("../../deploy/nginx/flashsale.conf"));
+    assert!(
+        read(dir, "prometheus/prometheus.yml")
+            .contains(r#"["10.0.0.1:7080","10.0.0.2:7080","10.0.0.3:7080"]"#)
+    );
+}
+
+#[test]
+fn a_later_run_adds_a_node_and_overwrites_nothing() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let dir = dir.path();
+    let nodes = "--nodes fd00::1,fd00::2,fd00::3";
+    init_cluster(dir, nodes).assert_success();
+    assert_usage_error(&init_cluster(dir, nodes), &["already exists", "--machines"]);
+
+    let kept = ["tokens.env", "tls/ca.key", "tls/node-1.key", "node-1/tokens.env", "node-1/cluster.toml"];
+    fs::write(dir.join("node-1/tokens.env"), "EDITED=1").expect("it is writable");
+    let before = kept.map(|name| read(dir, name));
+    let config = read(dir, "cluster.toml").replace("id = 3", "id = 4").replace("fd00::3", "fd00::4");
+    fs::write(dir.join("cluster.toml"), &config).expect("it is writable");
+    fs::remove_dir_all(dir.join("proxy")).expect("it exists");
+
+    let output = init_cluster(dir, "--machines");
+    output.assert_success();
+    assert_eq!(kept.map(|name| read(dir, name)), before);
+    assert!(output.stderr.contains("kept cluster.toml, tokens.env in "), "{output:?}");
+    assert_eq!(read(dir, "node-4/cluster.toml"), config);
+    assert_eq!(read(dir, "node-4/tls/node-4.key"), read(dir, "tls/node-4.key"));
+    assert!(read(dir, "proxy/flashsale.conf").contains("    server [fd00::4]:8080 "));
+}
+
+#[test]
+fn an_invalid_cluster_writes_nothing() {
+    let dir = tempfile::tempdir().expect("a directory");
+    for (flags, cause) in [
+        ("--nodes 10.0.0.1,10.0.0.2", "at least three"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.2", "10.0.0.2"),
+        ("--nodes a.example,b.example,c.example", "IP address"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --proxy nginx", "trusted_proxies"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --name Shop", "--domain"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --issuer https://id.example.com/", "--audience"),
+        ("--machines", "cluster.toml"),
+    ] {
+        assert_usage_error(&init_cluster(dir.path(), flags), &[cause]);
+    }
+    assert_eq!(fs::read_dir(dir.path()).expect("a directory").count(), 0);
+}
+
 #[test]
 fn invalid_answers_write_nothing() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -47,7 +47,7 @@ class Machine:
         return run("nsenter", "--all", "--target", self.init_pid(), "bash", "-ec", f"cd /root\n{script}", env=env)
 
     def receive(self, directory: Path, *files: str) -> None:
-        run("cp", "--parents", *files, f"/proc/{self.init_pid()}/root/root", cwd=directory)
+        run("cp", "--recursive", "--parents", *files, f"/proc/{self.init_pid()}/root/root", cwd=directory)
 
     def show(self, unit_property: str) -> str:
         return self.run(f"systemctl show --value --property={unit_property} {self.unit}").strip()

@@ -85,7 +85,7 @@ class SystemdTest(unittest.TestCase):
         machine = self.machines[1]
 
         self.operator.run("sed -i 's/^id = 2/id = 4/; s/10.0.0.2/10.0.0.4/' cluster.toml")
-        self.operator.run("flashsale certs --config cluster.toml")
+        self.operator.run(CURRENT.code("Change the configuration", "rm -r", INSTALL_GUIDE))
         self.start_node(Machine(self.cleanup, 4), CURRENT)
         self.operator.env["FLASHSALE_URL"] = "https://10.0.0.1:7080,https://10.0.0.3:7080"
         wait_until(lambda: self.operator.run("flashsale cluster replace --old 2 --new 4 --peer 10.0.0.4:9080 2>&1"))
@@ -101,13 +101,15 @@ class SystemdTest(unittest.TestCase):
         def step(part: str) -> str:
             return version.code("Install a cluster", part, INSTALL_GUIDE)
 
-        (self.operator.home / "cluster.toml").write_text(step("[[node]]"))
-        self.operator.run(step("flashsale certs").replace("flashsale", str(version.binary), 1))
+        if version is PREVIOUS:
+            (self.operator.home / "cluster.toml").write_text(step("[[node]]"))
+        write_files = step("flashsale certs" if version is PREVIOUS else "flashsale init")
+        self.operator.run(write_files.replace("flashsale", str(version.binary), 1))
 
         for machine in self.machines:
             self.start_node(machine, version)
 
-        wait_until(lambda: self.operator.run(step("export FLASHSALE_URL") + "flashsale cluster status --check"))
+        wait_until(lambda: self.operator.run(step("flashsale cluster status") + "flashsale cluster status --check"))
         for machine in self.machines:
             machine.run(f"sed -i '/^\\[cluster]/a {step('bootstrap = false')}' /etc/flashsale/cluster.toml")
 
@@ -118,6 +120,11 @@ class SystemdTest(unittest.TestCase):
 
     def start_node(self, machine: Machine, version: Version) -> None:
         self.install_package(machine, version, version.code("Install", "apt-get").splitlines()[0])
+        if version is CURRENT:
+            machine.receive(self.operator.home, f"node-{machine.node}")
+            machine.run(for_node(version.code("Install a cluster", "node-1/install", INSTALL_GUIDE), machine))
+            return
+
         certificate = [f"tls/node-{machine.node}.crt", f"tls/node-{machine.node}.key"]
         machine.receive(self.operator.home, "cluster.toml", "tokens.env", "tls/ca.crt", *certificate)
         # Following the log would never end.

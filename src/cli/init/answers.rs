@@ -1,10 +1,12 @@
 //! Takes the answers for `flashsale init` from its flags, and asks for the rest on a terminal.
 
 use std::io::{self, IsTerminal};
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use console::Term;
 use reqwest::Url;
+use serde::Serialize;
 use sinks::mail::Server;
 
 use super::Error;
@@ -13,17 +15,38 @@ use crate::output;
 /// It is outside the data's volume, so that a node that has lost that volume finds its backups. The systemd unit may write to it.
 pub(super) const DEFAULT_BACKUP_DIR: &str = "/var/backups/flashsale";
 
-/// Sets up a shop on one server: a sale page, sign-in by email, mail, payments, backups and HTTPS.
+/// Sets up a shop on one server, or a cluster.
 ///
-/// Writes cluster.toml, tokens.env with the secrets, and a Caddyfile. It overwrites nothing. On a terminal, it
-/// asks for what the flags leave open. Other users of the machine can see flags, so give secrets when asked or
-/// in the environment.
+/// For one server, it writes cluster.toml, tokens.env with the secrets, and a Caddyfile: a sale page with sign-in, mail,
+/// payments, backups and HTTPS. With --nodes, it writes the first two, certificates, and a directory for each node, the
+/// proxy and Prometheus.
+///
+/// It overwrites nothing. On a terminal, it asks for what the flags leave open. Other users of the machine can see flags,
+/// so give secrets when asked or in the environment.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The directory for the three files. The systemd unit reads /etc/flashsale.
+    /// The directory for the files. The systemd unit reads /etc/flashsale.
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub(super) dir: PathBuf,
-    /// The shop's public domain, such as shop.example.
+    /// The private IP addresses of a cluster's three or more machines, separated by commas.
+    #[arg(long, value_name = "IPS", value_delimiter = ',', value_parser = parse_address)]
+    pub(super) nodes: Vec<IpAddr>,
+    /// The addresses or networks of a cluster's proxies, separated by commas. With them, each buyer has their own rate limit.
+    #[arg(long, value_name = "IPS", requires = "nodes")]
+    proxy: Option<String>,
+    /// Write only the missing certificates and directories, for the cluster.toml and tokens.env that DIR has already.
+    #[arg(long, conflicts_with_all = [
+        "nodes", "issuer", "domain", "name", "seller", "terms_url", "privacy_url", "withdrawal_url", "language",
+        "timezone", "from", "data", "backup", "shards", "http_port", "admin_port", "peer_port", "proxy", "audience",
+    ])]
+    pub(super) machines: bool,
+    /// The OpenID Connect provider at which buyers sign in. Without one, the sale page signs them in by email.
+    #[arg(long, value_name = "URL")]
+    issuer: Option<String>,
+    /// The audience of the provider's tokens. For the sale page, that is the id of its public client.
+    #[arg(long, value_name = "TEXT", requires = "issuer")]
+    audience: Option<String>,
+    /// The sale page's public domain, such as shop.example. A cluster without one serves only the API.
     #[arg(long, value_name = "DOMAIN")]
     domain: Option<String>,
     /// The shop's name.
@@ -65,147 +88,237 @@ pub struct Args {
     /// The directory for the shop's data.
     #[arg(long, value_name = "DIR", default_value = "/var/lib/flashsale")]
     data: PathBuf,
-    /// A directory or s3://BUCKET/PREFIX for backups [default: /var/backups/flashsale].
+    /// A directory or s3://BUCKET/PREFIX for backups [default for one server: /var/backups/flashsale].
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
     /// The number of shards, which can never change. 3 are enough for three nodes, and 12 for six.
     #[arg(long, value_name = "COUNT", default_value_t = 3)]
     shards: u16,
-    /// The local port to which Caddy passes buyers' requests.
+    /// The port to which the proxy passes buyers' requests.
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     http_port: u16,
-    /// The local port of the console and of the commands.
+    /// The port of the console and of the commands.
     #[arg(long, value_name = "PORT", default_value_t = 7080)]
     admin_port: u16,
+    /// The port at which a cluster's nodes reach each other.
+    #[arg(long, value_name = "PORT", default_value_t = 9080, requires = "nodes")]
+    peer_port: u16,
     /// Ask nothing, and use the defaults.
     #[arg(long)]
     yes: bool,
 }
 
 /// An optional text is empty if it was not given.
+#[derive(Serialize)]
 pub(super) struct Answers {
-    pub(super) url: String,
-    pub(super) name: String,
-    pub(super) seller: String,
-    pub(super) terms_url: String,
-    pub(super) privacy_url: String,
-    pub(super) withdrawal_url: String,
-    pub(super) language: String,
-    pub(super) timezone: String,
-    pub(super) smtp_url: String,
-    pub(super) from: String,
+    /// Empty for one server.
+    pub(super) nodes: Vec<IpAddr>,
+    pub(super) proxies: Vec<String>,
+    pub(super) shop: Option<Shop>,
+    provider: Option<Provider>,
     pub(super) stripe: Option<Stripe>,
-    pub(super) data: PathBuf,
+    pub(super) data: String,
     pub(super) backup: String,
-    pub(super) shards: u16,
+    shards: u16,
     pub(super) http_port: u16,
     pub(super) admin_port: u16,
+    peer_port: u16,
 }
 
+/// The sale page and its mail.
+#[derive(Serialize)]
+pub(super) struct Shop {
+    pub(super) url: String,
+    name: String,
+    seller: String,
+    terms_url: String,
+    privacy_url: String,
+    withdrawal_url: String,
+    language: String,
+    timezone: String,
+    #[serde(skip)]
+    pub(super) smtp_url: String,
+    from: String,
+}
+
+#[derive(Serialize)]
+struct Provider {
+    issuer: String,
+    audience: String,
+}
+
+#[derive(Serialize)]
 pub(super) struct Stripe {
+    #[serde(skip)]
     pub(super) secret_key: String,
-    pub(super) publishable_key: String,
+    publishable_key: String,
+    #[serde(skip)]
     pub(super) webhook_secret: String,
 }
 
 /// Returns an answer in the form in which it is stored, or says what was expected.
 type Parser = fn(&str) -> Result<String, &'static str>;
 
-impl Answers {
-    pub(super) fn collect(args: Args) -> Result<Answers, Error> {
-        let is_interactive = !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal();
-        let ask = |flag, given, question: &str, default: Option<&str>, parse| {
-            answer(flag, given, is_interactive.then_some(question), default, parse)
-        };
-        let optional = Some("");
+/// The default of a question that can stay unanswered.
+const OPTIONAL: Option<&str> = Some("");
+const ANY_TEXT: Parser = |text| Ok(text.to_owned());
 
-        let url = ask("domain", args.domain, "The shop's domain, such as shop.example", None, parse_domain)?;
-        let name = ask("name", args.name, "The shop's name", None, |text| Ok(text.to_owned()))?;
-        let seller = ask("seller", args.seller, "The seller's legal name and address", optional, |text| {
-            Ok(text.to_owned())
-        })?;
-        let terms_url = ask("terms-url", args.terms_url, "The URL of your terms", optional, parse_link)?;
-        let privacy_url =
-            ask("privacy-url", args.privacy_url, "The URL of your privacy policy", optional, parse_link)?;
-        let withdrawal_url = ask(
-            "withdrawal-url",
-            args.withdrawal_url,
-            "The URL of your withdrawal policy",
-            optional,
-            parse_link,
-        )?;
-        let language = ask("language", args.language, "The language, en or de", Some("en"), parse_language)?;
-        let timezone =
-            ask("timezone", args.timezone, "The time zone, such as Europe/Berlin", Some("UTC"), parse_zone)?;
+impl Args {
+    /// Returns the value of `--flag`, which is `given`, or else asks `question` on a terminal.
+    fn ask(
+        &self,
+        (flag, given): (&str, &Option<String>),
+        question: &str,
+        default: Option<&str>,
+        parse: Parser,
+    ) -> Result<String, Error> {
+        let is_interactive = !self.yes && io::stdin().is_terminal() && io::stderr().is_terminal();
+        answer(flag, given.clone(), is_interactive.then_some(question), default, parse)
+    }
 
-        let smtp_url = ask(
-            "smtp-url",
-            args.smtp_url,
-            "The mail server, as smtps://USER:PASSWORD@HOST",
-            None,
-            parse_smtp_url,
-        )?;
-        let from = ask("from", args.from, "The address that mail comes from", None, parse_sender)?;
-
-        let has_other_keys = args.stripe_publishable_key.is_some() || args.stripe_webhook_secret.is_some();
-        let secret_key = ask(
-            "stripe-secret-key",
-            args.stripe_secret_key,
-            "Stripe's secret key",
-            optional.filter(|_| !has_other_keys),
-            |key| parse_key(key, &["sk_", "rk_"], "expected a key that starts with sk_ or rk_"),
-        )?;
-        let stripe = match secret_key.is_empty() {
-            true => None,
-            false => Some(Stripe {
-                secret_key,
-                publishable_key: ask(
-                    "stripe-publishable-key",
-                    args.stripe_publishable_key,
-                    "Stripe's publishable key",
-                    None,
-                    |key| parse_key(key, &["pk_"], "expected a key that starts with pk_"),
-                )?,
-                webhook_secret: ask(
-                    "stripe-webhook-secret",
-                    args.stripe_webhook_secret,
-                    &format!("The signing secret of a Stripe webhook for {url}/v1/webhooks/stripe"),
-                    None,
-                    |key| parse_key(key, &["whsec_"], "expected a secret that starts with whsec_"),
-                )?,
-            }),
-        };
+    pub(super) fn collect_answers(self) -> Result<Answers, Error> {
+        let is_cluster = !self.nodes.is_empty();
+        let proxies = if is_cluster { self.ask_for_proxies()? } else { vec!["127.0.0.1".to_owned()] };
+        let shop = self.ask_for_shop()?;
+        let provider = if is_cluster || self.issuer.is_some() { self.ask_for_provider()? } else { None };
+        let stripe = self.ask_for_stripe(shop.as_ref().map_or("https://DOMAIN", |shop| &shop.url))?;
 
         let data =
-            std::path::absolute(&args.data).map_err(|error| Error::Usage(format!("--data: {error}")))?;
-        let backup = ask(
-            "backup",
-            args.backup,
-            "A directory or s3://BUCKET/PREFIX for backups",
-            Some(DEFAULT_BACKUP_DIR),
-            parse_backup,
-        )?;
+            std::path::absolute(&self.data).map_err(|error| Error::Usage(format!("--data: {error}")))?;
+        let (question, default) = match is_cluster {
+            true => ("s3://BUCKET/PREFIX or a shared directory for backups", OPTIONAL),
+            false => ("A directory or s3://BUCKET/PREFIX for backups", Some(DEFAULT_BACKUP_DIR)),
+        };
+        let backup = self.ask(("backup", &self.backup), question, default, parse_backup)?;
 
-        let from = if from.contains('<') { from } else { format!("{name} <{from}>") };
-        let Args { shards, http_port, admin_port, .. } = args;
+        let Args { nodes, shards, http_port, admin_port, peer_port, .. } = self;
+        let data = data.to_string_lossy().into_owned();
         Ok(Answers {
-            url,
-            name,
-            seller,
-            terms_url,
-            privacy_url,
-            withdrawal_url,
-            language,
-            timezone,
-            smtp_url,
-            from,
+            nodes,
+            proxies,
+            shop,
+            provider,
             stripe,
             data,
             backup,
             shards,
             http_port,
             admin_port,
+            peer_port,
         })
+    }
+
+    fn ask_for_proxies(&self) -> Result<Vec<String>, Error> {
+        if self.nodes.len() < 3 {
+            let cause =
+                "--nodes: a cluster needs at least three machines; for one server, leave this flag out";
+            return Err(Error::Usage(cause.to_owned()));
+        }
+        let list = self.ask(("proxy", &self.proxy), "Your proxies' IP addresses", OPTIONAL, ANY_TEXT)?;
+        Ok(list.split([',', ' ']).filter(|proxy| !proxy.is_empty()).map(str::to_owned).collect())
+    }
+
+    fn ask_for_shop(&self) -> Result<Option<Shop>, Error> {
+        // No answer about the page may be dropped silently.
+        let texts = [&self.name, &self.seller, &self.language, &self.timezone, &self.from];
+        let links = [&self.terms_url, &self.privacy_url, &self.withdrawal_url];
+        let is_optional = !self.nodes.is_empty() && texts.into_iter().chain(links).all(Option::is_none);
+        let question = match is_optional {
+            true => "For the built-in sale page, its domain",
+            false => "The shop's domain, such as shop.example",
+        };
+        let url =
+            self.ask(("domain", &self.domain), question, OPTIONAL.filter(|_| is_optional), parse_domain)?;
+        if url.is_empty() {
+            return Ok(None);
+        }
+
+        let link = |flag, question| self.ask(flag, question, OPTIONAL, parse_link);
+        let mut shop = Shop {
+            url,
+            name: self.ask(("name", &self.name), "The shop's name", None, ANY_TEXT)?,
+            seller: self.ask(
+                ("seller", &self.seller),
+                "The seller's legal name and address",
+                OPTIONAL,
+                ANY_TEXT,
+            )?,
+            terms_url: link(("terms-url", &self.terms_url), "The URL of your terms")?,
+            privacy_url: link(("privacy-url", &self.privacy_url), "The URL of your privacy policy")?,
+            withdrawal_url: link(
+                ("withdrawal-url", &self.withdrawal_url),
+                "The URL of your withdrawal policy",
+            )?,
+            language: self.ask(
+                ("language", &self.language),
+                "The language, en or de",
+                Some("en"),
+                parse_language,
+            )?,
+            timezone: self.ask(
+                ("timezone", &self.timezone),
+                "The time zone, such as Europe/Berlin",
+                Some("UTC"),
+                parse_zone,
+            )?,
+            smtp_url: self.ask(
+                ("smtp-url", &self.smtp_url),
+                "The mail server, as smtps://USER:PASSWORD@HOST",
+                None,
+                parse_smtp_url,
+            )?,
+            from: self.ask(("from", &self.from), "The address that mail comes from", None, parse_sender)?,
+        };
+        if !shop.from.contains('<') {
+            shop.from = format!("{} <{}>", shop.name, shop.from);
+        }
+        Ok(Some(shop))
+    }
+
+    fn ask_for_provider(&self) -> Result<Option<Provider>, Error> {
+        // An issuer is compared as text, so it must stay as it was typed.
+        let parse_issuer: Parser = |text| parse_link(text).map(|_| text.to_owned());
+        let issuer = self.ask(
+            ("issuer", &self.issuer),
+            "The URL of your OpenID Connect provider",
+            OPTIONAL,
+            parse_issuer,
+        )?;
+        if issuer.is_empty() {
+            return Ok(None);
+        }
+        let question = "The audience of its tokens, or the sale page's client id";
+        let audience = self.ask(("audience", &self.audience), question, None, ANY_TEXT)?;
+        Ok(Some(Provider { issuer, audience }))
+    }
+
+    fn ask_for_stripe(&self, shop_url: &str) -> Result<Option<Stripe>, Error> {
+        let has_other_keys = self.stripe_publishable_key.is_some() || self.stripe_webhook_secret.is_some();
+        let secret_key = self.ask(
+            ("stripe-secret-key", &self.stripe_secret_key),
+            "Stripe's secret key",
+            OPTIONAL.filter(|_| !has_other_keys),
+            |key| parse_key(key, &["sk_", "rk_"], "expected a key that starts with sk_ or rk_"),
+        )?;
+        if secret_key.is_empty() {
+            return Ok(None);
+        }
+
+        Ok(Some(Stripe {
+            secret_key,
+            publishable_key: self.ask(
+                ("stripe-publishable-key", &self.stripe_publishable_key),
+                "Stripe's publishable key",
+                None,
+                |key| parse_key(key, &["pk_"], "expected a key that starts with pk_"),
+            )?,
+            webhook_secret: self.ask(
+                ("stripe-webhook-secret", &self.stripe_webhook_secret),
+                &format!("The signing secret of a Stripe webhook for {shop_url}/v1/webhooks/stripe"),
+                None,
+                |key| parse_key(key, &["whsec_"], "expected a secret that starts with whsec_"),
+            )?,
+        }))
     }
 }
 
@@ -252,6 +365,12 @@ fn answer(
         }
     }
     Err(Error::Usage(format!("--{flag}: no valid answer")))
+}
+
+/// A host name would make a node listen on every interface, also with its `admin` listener.
+fn parse_address(text: &str) -> Result<IpAddr, &'static str> {
+    let address = text.trim().parse().ok().filter(|address: &IpAddr| !address.is_unspecified());
+    address.ok_or("expected the IP address at which the other nodes reach the machine, without a port")
 }
 
 fn parse_domain(text: &str) -> Result<String, &'static str> {

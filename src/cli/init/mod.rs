@@ -1,20 +1,25 @@
-//! `flashsale init`: writes the files of a shop on one server.
+//! `flashsale init`: writes the files of a shop on one server, or of a cluster.
 
 mod answers;
+mod machines;
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 pub use answers::Args;
 use answers::{Answers, DEFAULT_BACKUP_DIR};
 use config::Config;
-use toml::Value;
+use machines::{PROMETHEUS_DIR, PROXY_DIR, TLS_DIR};
+use minijinja::Environment;
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::Serde;
 
 use crate::backup::private_files;
-use crate::output;
 use crate::up::random_token;
+use crate::{certs, output};
 
 const CONFIG_FILE: &str = "cluster.toml";
 const SECRETS_FILE: &str = "tokens.env";
@@ -26,6 +31,10 @@ pub enum Error {
     Usage(String),
     #[error("cannot read the answer: {0}")]
     Prompt(io::Error),
+    #[error(transparent)]
+    Certificates(#[from] certs::Error),
+    #[error("cannot read {path}: {source}", path = .path.display())]
+    Read { path: PathBuf, source: io::Error },
     #[error("cannot write {path}: {source}; choose another place, or run the command as a user who may", path = .path.display())]
     Write { path: PathBuf, source: io::Error },
     #[error("cannot create {path}: {source}; choose another place with --{flag}, or run the command as a user who may", path = .path.display())]
@@ -34,30 +43,52 @@ pub enum Error {
 
 pub fn run(args: Args) -> Result<(), Error> {
     let dir = args.dir.clone();
-    if let Some(path) =
-        [CONFIG_FILE, SECRETS_FILE, CADDY_FILE].map(|name| dir.join(name)).iter().find(|path| path.exists())
-    {
-        return Err(Error::Usage(format!(
-            "{} already exists; edit it, or choose another --dir",
-            path.display()
-        )));
+    if args.machines {
+        machines::write_dirs(&dir)?;
+        output::print_line(format_args!(
+            "each machine of {CONFIG_FILE} has its directory in {}",
+            dir.display()
+        ));
+        return Ok(());
     }
 
-    let answers = Answers::collect(args)?;
+    check_nothing_exists(&dir, args.nodes.len())?;
+    let answers = args.collect_answers()?;
     let secrets = secrets(&answers);
     check(&answers, &secrets)?;
 
-    create_private_dir("data", &answers.data)?;
-    if !answers.backup.starts_with("s3://") {
-        create_private_dir("backup", Path::new(&answers.backup))?;
+    let single_shop = answers.shop.as_ref().filter(|_| answers.nodes.is_empty());
+    if single_shop.is_some() {
+        create_private_dir("data", Path::new(&answers.data))?;
+        if !answers.backup.starts_with("s3://") {
+            create_private_dir("backup", Path::new(&answers.backup))?;
+        }
     }
     std::fs::create_dir_all(&dir).map_err(write_error(&dir))?;
     write_new(&dir.join(SECRETS_FILE), 0o600, &render_secrets(&answers, &secrets))?;
-    write_new(&dir.join(CONFIG_FILE), 0o644, &render_config(&answers, &|name| format!("env:{name}")))?;
-    write_new(&dir.join(CADDY_FILE), 0o644, &render_caddyfile(&answers))?;
+    write_new(&dir.join(CONFIG_FILE), 0o644, &render_config(&answers, "env:"))?;
 
-    print_next_steps(&dir, &answers);
+    if let Some(shop) = single_shop {
+        let caddyfile = format!(include_str!("Caddyfile.in"), url = shop.url, http_port = answers.http_port);
+        write_new(&dir.join(CADDY_FILE), 0o644, &caddyfile)?;
+        print_steps_of_server(&dir, &answers, &shop.url);
+    } else {
+        machines::write_dirs(&dir)?;
+        print_steps_of_cluster(&dir, &answers);
+    }
+    print_notes(&answers);
     Ok(())
+}
+
+fn check_nothing_exists(dir: &Path, node_count: usize) -> Result<(), Error> {
+    let others: &[&str] = if node_count == 0 { &[CADDY_FILE] } else { &[TLS_DIR, PROXY_DIR, PROMETHEUS_DIR] };
+    let names = [CONFIG_FILE, SECRETS_FILE].iter().chain(others).map(|&name| name.to_owned());
+    let mut paths = names.chain((1..).map(machines::node_dir).take(node_count)).map(|name| dir.join(name));
+    let Some(path) = paths.find(|path| path.exists()) else { return Ok(()) };
+
+    let remedy =
+        if node_count == 0 { "edit it" } else { "edit the files and run `flashsale init --machines`" };
+    Err(Error::Usage(format!("{} already exists; {remedy}, or choose another --dir", path.display())))
 }
 
 /// Leaves new parents open, because the node may run as another user, and not every system has /var/backups.
@@ -69,11 +100,11 @@ fn create_private_dir(flag: &'static str, path: &Path) -> Result<(), Error> {
 
 /// Returns the environment variables that the configuration refers to.
 fn secrets(answers: &Answers) -> Vec<(&'static str, String)> {
-    let mut secrets = vec![
-        ("FLASHSALE_ADMIN_TOKEN", random_token()),
-        ("FLASHSALE_SERVICE_TOKEN", random_token()),
-        ("FLASHSALE_SMTP_URL", answers.smtp_url.clone()),
-    ];
+    let mut secrets =
+        vec![("FLASHSALE_ADMIN_TOKEN", random_token()), ("FLASHSALE_SERVICE_TOKEN", random_token())];
+    if let Some(shop) = &answers.shop {
+        secrets.push(("FLASHSALE_SMTP_URL", shop.smtp_url.clone()));
+    }
     if let Some(stripe) = &answers.stripe {
         secrets.push(("STRIPE_SECRET_KEY", stripe.secret_key.clone()));
         secrets.push(("STRIPE_WEBHOOK_SECRET", stripe.webhook_secret.clone()));
@@ -88,7 +119,7 @@ fn check(answers: &Answers, secrets: &[(&str, String)]) -> Result<(), Error> {
         write_new(&dir.path().join(name), 0o600, value)?;
     }
     let path = dir.path().join(CONFIG_FILE);
-    write_new(&path, 0o600, &render_config(answers, &|name| format!("file:{name}")))?;
+    write_new(&path, 0o600, &render_config(answers, "file:"))?;
     Config::load(&path).map(drop).map_err(|error| {
         let message = error.to_string();
         let cause =
@@ -97,74 +128,36 @@ fn check(answers: &Answers, secrets: &[(&str, String)]) -> Result<(), Error> {
     })
 }
 
-/// `secret` returns the reference to the secret of that name.
-fn render_config(answers: &Answers, secret: &dyn Fn(&str) -> String) -> String {
-    let Answers {
-        url,
-        name,
-        seller,
-        terms_url,
-        privacy_url,
-        withdrawal_url,
-        language,
-        timezone,
-        from,
-        backup,
-        ..
-    } = answers;
-    let quote = |text: &str| Value::from(text).to_string();
-
-    let optional = [
-        ("seller", seller),
-        ("terms_url", terms_url),
-        ("privacy_url", privacy_url),
-        ("withdrawal_url", withdrawal_url),
-    ];
-    let optional = optional.map(|(key, text)| {
-        if text.is_empty() { format!("# {key} = \"\"") } else { format!("{key} = {}", quote(text)) }
-    });
-    let payment = answers.stripe.as_ref().map_or(String::new(), |stripe| {
-        format!(
-            "\n[payment]\nwebhook_secrets = [\"{}\"]\n\n[[payment.account]]\nname = \"main\"\nsecret_key = \"{}\"\npublishable_key = {}\n",
-            secret("STRIPE_WEBHOOK_SECRET"),
-            secret("STRIPE_SECRET_KEY"),
-            quote(&stripe.publishable_key)
-        )
-    });
-
-    format!(
-        include_str!("cluster.toml.in"),
-        shards = answers.shards,
-        data = quote(&answers.data.to_string_lossy()),
-        backup = quote(backup),
-        service_token = secret("FLASHSALE_SERVICE_TOKEN"),
-        admin_token = secret("FLASHSALE_ADMIN_TOKEN"),
-        url = quote(url),
-        name = quote(name),
-        language = quote(language),
-        optional = optional.join("\n"),
-        smtp_url = secret("FLASHSALE_SMTP_URL"),
-        from = quote(from),
-        timezone = quote(timezone),
-        payment = payment,
-        http_port = answers.http_port,
-        admin_port = answers.admin_port,
-    )
+/// `secret` comes before the name of each secret.
+fn render_config(answers: &Answers, secret: &str) -> String {
+    let mut environment = Environment::new();
+    let syntax = SyntaxConfig::builder().trim_blocks(true).keep_trailing_newline(true).build();
+    environment.set_syntax(syntax.expect("the syntax is valid"));
+    environment.add_filter("toml", |text: &str| toml::Value::from(text).to_string());
+    environment.add_global("secret", secret);
+    environment
+        .render_str(include_str!("cluster.toml.jinja"), Serde(answers))
+        .expect("the template is tested")
 }
 
 /// Both a shell and systemd read single quotes literally, and no answer contains one.
 fn render_secrets(answers: &Answers, secrets: &[(&str, String)]) -> String {
     let lines: String = secrets.iter().map(|(name, value)| format!("{name}='{value}'\n")).collect();
     let admin_token = &secrets[0].1;
-    let port = answers.admin_port;
+    let urls = admin_urls(answers).join(",");
+    let ca =
+        if answers.nodes.is_empty() { String::new() } else { format!("FLASHSALE_CA='{TLS_DIR}/ca.crt'\n") };
     format!(
         "# Secrets that {CONFIG_FILE} refers to. Load them with: set -a; . ./{SECRETS_FILE}; set +a\n{lines}\n\
-         # For the commands that administer the shop.\nFLASHSALE_TOKEN='{admin_token}'\nFLASHSALE_URL='http://127.0.0.1:{port}'\n"
+         # For the commands that administer the shop.\nFLASHSALE_TOKEN='{admin_token}'\nFLASHSALE_URL='{urls}'\n{ca}"
     )
 }
 
-fn render_caddyfile(Answers { url, http_port, .. }: &Answers) -> String {
-    format!(include_str!("Caddyfile.in"), url = url, http_port = http_port)
+fn admin_urls(Answers { nodes, admin_port, .. }: &Answers) -> Vec<String> {
+    if nodes.is_empty() {
+        return vec![format!("http://127.0.0.1:{admin_port}")];
+    }
+    nodes.iter().map(|&node| format!("https://{}", SocketAddr::new(node, *admin_port))).collect()
 }
 
 fn write_new(path: &Path, mode: u32, text: &str) -> Result<(), Error> {
@@ -177,7 +170,7 @@ fn write_error(path: &Path) -> impl FnOnce(io::Error) -> Error {
     move |source| Error::Write { path: path.to_owned(), source }
 }
 
-fn print_next_steps(dir: &Path, answers: &Answers) {
+fn print_steps_of_server(dir: &Path, answers: &Answers, shop_url: &str) {
     output::print_line(format_args!(
         "wrote {CONFIG_FILE}, {SECRETS_FILE} and {CADDY_FILE} in {}\n\nnext, in that directory:\n  \
          set -a; . ./{SECRETS_FILE}; set +a\n  flashsale config check --config {CONFIG_FILE} --live\n  \
@@ -186,17 +179,52 @@ fn print_next_steps(dir: &Path, answers: &Answers) {
          behind a CDN, add its networks to `limits.trusted_proxies` in {CONFIG_FILE}\n\n\
          shop     {}/shop\nconsole  http://127.0.0.1:{}/console  (sign in with FLASHSALE_ADMIN_TOKEN)",
         dir.display(),
-        answers.url,
+        shop_url,
         answers.admin_port
     ));
 
-    let paths = [&*answers.data, Path::new(&answers.backup)];
+    let paths = [&answers.data, &answers.backup].map(Path::new);
     let [data_device, backup_device] = paths.map(|path| path.metadata().ok().map(|metadata| metadata.dev()));
     if data_device == backup_device {
         output::print_note(
             "warning: backups are on the same disk as the data; set `backup.url` to another disk or to S3",
         );
     }
+}
+
+fn print_steps_of_cluster(dir: &Path, answers: &Answers) {
+    output::print_line(format_args!(
+        "wrote {CONFIG_FILE}, {SECRETS_FILE} and {TLS_DIR}/ in {}; keep them, and give {TLS_DIR}/ca.key to no node\n\n\
+         next, copy each of these directories to its machine, as docs/operate/install.md describes:",
+        dir.display()
+    ));
+    for (id, address) in (1..).zip(&answers.nodes) {
+        let name = machines::node_dir(id);
+        output::print_line(format_args!(
+            "  {name:<12}{address}; mount its volume, and run as root: {name}/install"
+        ));
+    }
+    output::print_line(format_args!(
+        "  {PROXY_DIR:<12}nginx\n  {PROMETHEUS_DIR:<12}Prometheus\n\n\
+         console  {}/console  (sign in with FLASHSALE_ADMIN_TOKEN)",
+        admin_urls(answers)[0]
+    ));
+
+    if answers.proxies.is_empty() {
+        output::print_note("warning: without --proxy, all buyers behind a proxy share one rate limit");
+    }
+    if answers.backup.is_empty() {
+        output::print_note("warning: without --backup, nothing is backed up; see docs/operate/backup.md");
+    } else if answers.backup.starts_with("s3://") {
+        output::print_note(format_args!(
+            "note: the nodes start only with the bucket's keys; add the AWS_* variables to {SECRETS_FILE}, delete its \
+             copies, and run `flashsale init --machines`"
+        ));
+    }
+}
+
+fn print_notes(answers: &Answers) {
+    let paths = [&answers.data, &answers.backup].map(Path::new);
     let is_in_unit =
         |path: &Path| ["/var/lib/flashsale", DEFAULT_BACKUP_DIR].iter().any(|dir| path.starts_with(dir));
     for path in paths.into_iter().filter(|path| path.is_absolute() && !is_in_unit(path)) {
