@@ -20,7 +20,7 @@ pub const CLOCK_COUNTS_SUSPEND: bool =
 /// costs one vDSO call.
 ///
 /// A node needs this clock to notice that its machine was suspended. Otherwise it would treat old requests
-/// that waited in socket buffers as new ones (see `docs/adr/0005-refusals.md`).
+/// that waited in socket buffers as new ones (see `docs/adr/0044-delayed-duplicates.md`).
 #[inline]
 pub fn micros_since_boot() -> u64 {
     let time = clock_gettime(BOOT_CLOCK);

@@ -142,7 +142,7 @@ impl SharedResult {
 }
 
 impl Shard {
-    /// Returns whether `refusal` is true for a whole crowd that wants `product` (ADR 5). `NotFound`,
+    /// Returns whether `refusal` is true for a whole crowd that wants `product` (ADR 45). `NotFound`,
     /// `SaleNotStarted` and `NotAdmitted` exclude attempts with a code, and the last also [`Shard::admitted_buyers`].
     pub fn is_crowd_refusal(&self, product: &str, refusal: &Refusal) -> bool {
         let find_without_lanes = || {

@@ -2,7 +2,7 @@
 //!
 //! A refusal comes from a committed state. If the present state accepts an attempt, and nothing has changed in its favor
 //! since it arrived, every state since then has accepted it too. Each replica therefore notes when it applied such
-//! changes. The notes are not replicated, and apply never reads them. ADR 5 has the argument.
+//! changes. The notes are not replicated, and apply never reads them. ADR 44 has the argument.
 
 use std::collections::{BTreeMap, VecDeque};
 

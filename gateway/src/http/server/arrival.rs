@@ -1,6 +1,6 @@
 //! Dates each request to the earliest time at which it may have reached this machine.
 //!
-//! A leader rejects a request that arrived before its idempotency key was refused (ADR 5), so the date must
+//! A leader rejects a request that arrived before its idempotency key was refused (ADR 44), so the date must
 //! include any wait in the kernel's queues. Whatever is read from a socket arrived after the socket was last
 //! known to be empty. For an idle socket, its thread's [`Watermark`] keeps that time current.
 //!

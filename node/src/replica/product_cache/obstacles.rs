@@ -1,4 +1,4 @@
-//! Predicts which attempts get a crowd refusal (ADR 5). A wrong prediction only costs time.
+//! Predicts which attempts get a crowd refusal (ADR 45). A wrong prediction only costs time.
 
 use std::collections::BTreeMap;
 

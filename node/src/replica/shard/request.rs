@@ -108,7 +108,7 @@ impl LeaderRequest {
 }
 
 /// When a request first reached a node's machine, in log time. The node's retries do not reset it. It can be up to
-/// 100 ms late (ADR 5).
+/// 100 ms late (ADR 44).
 ///
 /// It has its own type because the key fence compares it with the time of a refusal. Given the current time instead,
 /// the fence would let every delayed duplicate pass.

@@ -1,5 +1,5 @@
 //! Simulates a buyer whose attempt waits in a node while its retry is refused, the refusal's cause ends, and the shard
-//! gets a new leader. That leader must not grant the attempt (ADR 5).
+//! gets a new leader. That leader must not grant the attempt (ADR 44).
 //!
 //! Random clients rarely do all of this at once. Each round has a sale of its own, with one cause for a refusal.
 

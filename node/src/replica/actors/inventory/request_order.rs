@@ -1,6 +1,6 @@
 //! Decides when the inbox's requests reach the core, and so the order in which they get units.
 //!
-//! They pass in the order of their arrival, with two exceptions (ADR 5). A term starts with a [`Lineup`], and this node's
+//! They pass in the order of their arrival, with two exceptions (ADR 44 and 45). A term starts with a [`Lineup`], and this node's
 //! own requests wait while its followers learn that a product is available again.
 
 use std::time::Duration;

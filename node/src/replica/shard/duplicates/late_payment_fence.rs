@@ -8,7 +8,7 @@ use engine::{Command, Proposal, Shard, UnixMillis, unkeyed_hash};
 use super::key_fence::IdempotencyKeyFence;
 use crate::replica::shard::request::SentAt;
 
-/// A request that waited less than this in a socket is dated when it was read (ADR 5), so its [`SentAt`] can be this
+/// A request that waited less than this in a socket is dated when it was read (ADR 44), so its [`SentAt`] can be this
 /// much too late.
 const UNDATED_WAIT_MS: u64 = 100;
 

@@ -1,5 +1,5 @@
 //! Makes a refusal safe to send without a log entry. `ARCHITECTURE.md` draws the six ways of refusing an attempt,
-//! and ADR 5 has the argument.
+//! and ADR 5, 44 and 45 have the argument.
 //!
 //! Each way meets the same four conditions:
 //!

@@ -1,6 +1,6 @@
 //! Lets a follower send the refusals that a whole crowd gets. The follower drafts them from its own state, and the
 //! leader confirms them in one round. Unless both have applied the same index, the leader checks each refusal again, so
-//! the follower's lag does not matter. ADR 5 has the argument.
+//! the follower's lag does not matter. ADR 45 has the argument.
 
 use std::time::Duration;
 
