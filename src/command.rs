@@ -43,7 +43,7 @@ const BUILD_WARNING: Option<&str> = if serve::HAS_FAULT_INJECTION {
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
 /// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale init` to set up a
-/// shop on one server. Failover needs at least three machines.
+/// shop on one server or a cluster. Failover needs at least three machines.
 #[derive(Debug, Parser)]
 #[command(name = "flashsale", version = VERSION, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct CommandLine {

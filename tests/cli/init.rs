@@ -105,6 +105,13 @@ fn a_later_run_adds_a_node_and_overwrites_nothing() {
     assert_eq!(read(dir, "node-4/cluster.toml"), config);
     assert_eq!(read(dir, "node-4/tls/node-4.key"), read(dir, "tls/node-4.key"));
     assert!(read(dir, "proxy/flashsale.conf").contains("    server [fd00::4]:8080 "));
+
+    fs::write(dir.join("cluster.toml"), config.replace("fd00::4", "fd00::9")).expect("it is writable");
+    assert_usage_error(&init_cluster(dir, "--machines"), &["not valid for fd00::9", "--renew --node 4"]);
+
+    fs::rename(dir.join("tls"), dir.join("safe")).expect("it exists");
+    assert_usage_error(&init_cluster(dir, "--machines"), &["no ca.crt"]);
+    assert!(!dir.join("tls").exists());
 }
 
 #[test]
@@ -117,6 +124,11 @@ fn an_invalid_cluster_writes_nothing() {
         ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --proxy nginx", "trusted_proxies"),
         ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --name Shop", "--domain"),
         ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --issuer https://id.example.com/", "--audience"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --issuer= --audience shop", "--issuer"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --smtp-url smtp://localhost", "--domain"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --data data", "absolute"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3 --backup backups", "absolute"),
+        ("--nodes 10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4", "--shards"),
         ("--machines", "cluster.toml"),
     ] {
         assert_usage_error(&init_cluster(dir.path(), flags), &[cause]);

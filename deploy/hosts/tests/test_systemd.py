@@ -110,8 +110,15 @@ class SystemdTest(unittest.TestCase):
             self.start_node(machine, version)
 
         wait_until(lambda: self.operator.run(step("flashsale cluster status") + "flashsale cluster status --check"))
-        for machine in self.machines:
-            machine.run(f"sed -i '/^\\[cluster]/a {step('bootstrap = false')}' /etc/flashsale/cluster.toml")
+        stop_founding = f"sed -i '/^\\[cluster]/a {step('bootstrap = false')}'"
+        if version is PREVIOUS:
+            for machine in self.machines:
+                machine.run(f"{stop_founding} /etc/flashsale/cluster.toml")
+        else:
+            self.operator.run(f"{stop_founding} cluster.toml")
+            self.operator.run(version.code("Change the configuration", "rm -r", INSTALL_GUIDE))
+            for machine in self.machines:
+                self.start_node(machine, version)
 
         addresses = [f"{machine.address}:8080" for machine in self.machines]
         sale = Sale(self.cleanup, self.operator, addresses, self.operator.env["FLASHSALE_SERVICE_TOKEN"])

@@ -91,9 +91,9 @@ pub struct Args {
     /// A directory or s3://BUCKET/PREFIX for backups [default for one server: /var/backups/flashsale].
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
-    /// The number of shards, which can never change. 3 are enough for three nodes, and 12 for six.
-    #[arg(long, value_name = "COUNT", default_value_t = 3)]
-    shards: u16,
+    /// The number of shards, which can never change. 3 are enough for three nodes, and 12 for six [default: 3].
+    #[arg(long, value_name = "COUNT")]
+    shards: Option<u16>,
     /// The port to which the proxy passes buyers' requests.
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     http_port: u16,
@@ -178,6 +178,9 @@ impl Args {
 
     pub(super) fn collect_answers(self) -> Result<Answers, Error> {
         let is_cluster = !self.nodes.is_empty();
+        if is_cluster {
+            self.check_cluster().map_err(|cause| Error::Usage(cause.to_owned()))?;
+        }
         let proxies = if is_cluster { self.ask_for_proxies()? } else { vec!["127.0.0.1".to_owned()] };
         let shop = self.ask_for_shop()?;
         let provider = if is_cluster || self.issuer.is_some() { self.ask_for_provider()? } else { None };
@@ -185,13 +188,16 @@ impl Args {
 
         let data =
             std::path::absolute(&self.data).map_err(|error| Error::Usage(format!("--data: {error}")))?;
-        let (question, default) = match is_cluster {
-            true => ("s3://BUCKET/PREFIX or a shared directory for backups", OPTIONAL),
-            false => ("A directory or s3://BUCKET/PREFIX for backups", Some(DEFAULT_BACKUP_DIR)),
+        let (question, default, parse): (_, _, Parser) = match is_cluster {
+            true => ("s3://BUCKET/PREFIX or a shared directory for backups", OPTIONAL, parse_shared_backup),
+            false => {
+                ("A directory or s3://BUCKET/PREFIX for backups", Some(DEFAULT_BACKUP_DIR), parse_backup)
+            }
         };
-        let backup = self.ask(("backup", &self.backup), question, default, parse_backup)?;
+        let backup = self.ask(("backup", &self.backup), question, default, parse)?;
 
-        let Args { nodes, shards, http_port, admin_port, peer_port, .. } = self;
+        let shards = self.shards.unwrap_or(3);
+        let Args { nodes, http_port, admin_port, peer_port, .. } = self;
         let data = data.to_string_lossy().into_owned();
         Ok(Answers {
             nodes,
@@ -208,19 +214,28 @@ impl Args {
         })
     }
 
-    fn ask_for_proxies(&self) -> Result<Vec<String>, Error> {
+    fn check_cluster(&self) -> Result<(), &'static str> {
         if self.nodes.len() < 3 {
-            let cause =
-                "--nodes: a cluster needs at least three machines; for one server, leave this flag out";
-            return Err(Error::Usage(cause.to_owned()));
+            Err("--nodes: a cluster needs at least three machines; for one server, leave this flag out")
+        } else if self.nodes.len() > 3 && self.shards.is_none() {
+            Err(
+                "--shards: the default suits only three nodes, and the number can never change; choose 12 for six",
+            )
+        } else if self.data.is_relative() {
+            Err("--data: expected the absolute path of the directory on the nodes")
+        } else {
+            Ok(())
         }
+    }
+
+    fn ask_for_proxies(&self) -> Result<Vec<String>, Error> {
         let list = self.ask(("proxy", &self.proxy), "Your proxies' IP addresses", OPTIONAL, ANY_TEXT)?;
         Ok(list.split([',', ' ']).filter(|proxy| !proxy.is_empty()).map(str::to_owned).collect())
     }
 
     fn ask_for_shop(&self) -> Result<Option<Shop>, Error> {
         // No answer about the page may be dropped silently.
-        let texts = [&self.name, &self.seller, &self.language, &self.timezone, &self.from];
+        let texts = [&self.name, &self.seller, &self.language, &self.timezone, &self.from, &self.smtp_url];
         let links = [&self.terms_url, &self.privacy_url, &self.withdrawal_url];
         let is_optional = !self.nodes.is_empty() && texts.into_iter().chain(links).all(Option::is_none);
         let question = match is_optional {
@@ -277,11 +292,16 @@ impl Args {
 
     fn ask_for_provider(&self) -> Result<Option<Provider>, Error> {
         // An issuer is compared as text, so it must stay as it was typed.
-        let parse_issuer: Parser = |text| parse_link(text).map(|_| text.to_owned());
+        let parse_issuer: Parser = |text| {
+            parse_link(text)
+                .map(|_| text.to_owned())
+                .or(Err("expected a full URL, such as https://id.example.com/"))
+        };
+        let default = OPTIONAL.filter(|_| self.audience.is_none());
         let issuer = self.ask(
             ("issuer", &self.issuer),
             "The URL of your OpenID Connect provider",
-            OPTIONAL,
+            default,
             parse_issuer,
         )?;
         if issuer.is_empty() {
@@ -423,4 +443,11 @@ fn parse_backup(text: &str) -> Result<String, &'static str> {
         _ if text.contains("://") || text.starts_with('~') => Err(expected),
         _ => std::path::absolute(text).map(|path| path.to_string_lossy().into_owned()).map_err(|_| expected),
     }
+}
+
+fn parse_shared_backup(text: &str) -> Result<String, &'static str> {
+    let is_complete = text.starts_with("s3://") || text.starts_with('/');
+    is_complete
+        .then(|| text.to_owned())
+        .ok_or("expected s3://BUCKET/PREFIX, or the absolute path on the nodes")
 }

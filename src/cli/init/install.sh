@@ -18,8 +18,8 @@ fi
 systemd-sysusers
 
 # A later run must not mark the empty mount point of a volume that is missing.
-if [ ! -e /etc/flashsale/cluster.toml ]; then
-    install -d -m 700 -o flashsale -g flashsale "$(dirname "$mark")"
+if ! systemctl is-enabled --quiet "$unit"; then
+    mkdir -p "$(dirname "$mark")"
     touch "$mark"
 fi
 
@@ -28,6 +28,14 @@ install -d -m 750 -g flashsale /etc/flashsale/tls
 install -b -C -m 640 -g flashsale tls/* /etc/flashsale/tls/
 install -b -C -m 600 tokens.env /etc/flashsale/
 install -b -C -m 644 cluster.toml /etc/flashsale/
+
+# This finds a missing mark, and any other file that the configuration names.
+(
+    set -a
+    # shellcheck source=/dev/null
+    . ./tokens.env
+    PATH=$PATH:/usr/local/bin flashsale config check --config /etc/flashsale/cluster.toml --node "$node" >/dev/null
+)
 
 systemctl daemon-reload
 systemctl enable --now "$unit"

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use config::{NodeSection, Topology};
+use config::{ListenerConfig, NodeSection, TlsConfig, Topology};
 
 use super::{CONFIG_FILE, Error, SECRETS_FILE, write_error, write_new};
 use crate::backup::private_files;
@@ -30,6 +30,17 @@ pub(super) fn node_dir(id: u64) -> String {
     format!("node-{id}")
 }
 
+/// Like [`write_dirs`], for a cluster that may be running. Its nodes would reject the certificates of a new CA.
+pub(super) fn complete_dirs(dir: &Path) -> Result<(), Error> {
+    if dir.join(CONFIG_FILE).exists() && !dir.join(TLS_DIR).join("ca.crt").exists() {
+        return Err(Error::Usage(format!(
+            "{} has no ca.crt; put the cluster's certificates back, or for a new cluster run `flashsale certs` first",
+            dir.join(TLS_DIR).display()
+        )));
+    }
+    write_dirs(dir)
+}
+
 /// Issues the missing certificates, and writes the missing files of each machine.
 pub(super) fn write_dirs(dir: &Path) -> Result<(), Error> {
     let topology = Topology::load(&dir.join(CONFIG_FILE)).map_err(|error| Error::Usage(error.to_string()))?;
@@ -45,14 +56,9 @@ pub(super) fn write_dirs(dir: &Path) -> Result<(), Error> {
     let config = read(&dir.join(CONFIG_FILE))?;
     let secrets = read(&dir.join(SECRETS_FILE))?;
 
-    certs::issue_certificates(&IssuanceRequest {
-        cluster_name: &topology.cluster_name,
-        nodes: topology.nodes.iter().collect(),
-        tls,
-        extra_host_names: &[],
-        lifetime: CERTIFICATE_LIFETIME,
-        mode: IssuanceMode::CreateMissing,
-    })?;
+    for node in &topology.nodes {
+        issue_certificate(&topology.cluster_name, tls, node)?;
+    }
 
     for node in &topology.nodes {
         let mut files = vec![
@@ -89,6 +95,28 @@ pub(super) fn write_dirs(dir: &Path) -> Result<(), Error> {
             ("flashsale-ca.crt".into(), 0o644, ca),
         ],
     )
+}
+
+/// Fails if the node has a certificate that clients would not accept at its addresses.
+fn issue_certificate(cluster_name: &str, tls: &TlsConfig, node: &NodeSection) -> Result<(), Error> {
+    let client_hosts = Vec::from_iter(node.admin.iter().chain([&node.http]).filter_map(ListenerConfig::host));
+    let request = IssuanceRequest {
+        cluster_name,
+        nodes: vec![node],
+        tls,
+        extra_host_names: &client_hosts,
+        lifetime: CERTIFICATE_LIFETIME,
+        mode: IssuanceMode::CreateMissing,
+    };
+    match certs::issue_certificates(&request) {
+        Err(certs::Error::MissingHostName { path, name }) => Err(Error::Usage(format!(
+            "{} is not valid for {name}; run `flashsale certs --config {CONFIG_FILE} --renew --node {}`, and repeat this \
+             command",
+            path.display(),
+            node.id
+        ))),
+        result => Ok(result.map(drop)?),
+    }
 }
 
 /// Keeps the files that exist, because the operator may have edited them.

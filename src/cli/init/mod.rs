@@ -44,7 +44,7 @@ pub enum Error {
 pub fn run(args: Args) -> Result<(), Error> {
     let dir = args.dir.clone();
     if args.machines {
-        machines::write_dirs(&dir)?;
+        machines::complete_dirs(&dir)?;
         output::print_line(format_args!(
             "each machine of {CONFIG_FILE} has its directory in {}",
             dir.display()
@@ -145,8 +145,11 @@ fn render_secrets(answers: &Answers, secrets: &[(&str, String)]) -> String {
     let lines: String = secrets.iter().map(|(name, value)| format!("{name}='{value}'\n")).collect();
     let admin_token = &secrets[0].1;
     let urls = admin_urls(answers).join(",");
-    let ca =
-        if answers.nodes.is_empty() { String::new() } else { format!("FLASHSALE_CA='{TLS_DIR}/ca.crt'\n") };
+    let ca = if answers.nodes.is_empty() {
+        String::new()
+    } else {
+        format!("FLASHSALE_CA=\"$PWD/{TLS_DIR}/ca.crt\"\n")
+    };
     format!(
         "# Secrets that {CONFIG_FILE} refers to. Load them with: set -a; . ./{SECRETS_FILE}; set +a\n{lines}\n\
          # For the commands that administer the shop.\nFLASHSALE_TOKEN='{admin_token}'\nFLASHSALE_URL='{urls}'\n{ca}"
@@ -220,6 +223,11 @@ fn print_steps_of_cluster(dir: &Path, answers: &Answers) {
             "note: the nodes start only with the bucket's keys; add the AWS_* variables to {SECRETS_FILE}, delete its \
              copies, and run `flashsale init --machines`"
         ));
+    } else {
+        output::print_note(format_args!(
+            "note: the cluster is founded once {} exists; all nodes must share that directory, as over NFS",
+            answers.backup
+        ));
     }
 }
 
@@ -229,7 +237,7 @@ fn print_notes(answers: &Answers) {
         |path: &Path| ["/var/lib/flashsale", DEFAULT_BACKUP_DIR].iter().any(|dir| path.starts_with(dir));
     for path in paths.into_iter().filter(|path| path.is_absolute() && !is_in_unit(path)) {
         output::print_note(format_args!(
-            "note: under systemd, give {0} to the user flashsale, and add `ReadWritePaths={0}` with `systemctl edit flashsale@1`",
+            "note: under systemd, give {0} to the user flashsale, and add `ReadWritePaths={0}` with `systemctl edit flashsale@`",
             path.display()
         ));
     }
