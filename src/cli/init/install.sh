@@ -30,12 +30,13 @@ install -b -C -m 600 tokens.env /etc/flashsale/
 install -b -C -m 644 cluster.toml /etc/flashsale/
 
 # This finds a missing mark, and any other file that the configuration names.
-(
+report=$(
     set -a
     # shellcheck source=/dev/null
     . ./tokens.env
-    PATH=$PATH:/usr/local/bin flashsale config check --config /etc/flashsale/cluster.toml --node "$node" >/dev/null
+    PATH=$PATH:/usr/local/bin flashsale config check --config /etc/flashsale/cluster.toml --node "$node"
 )
+echo "$report" | sed -n '/^warning/p'
 
 systemctl daemon-reload
 systemctl enable --now "$unit"
