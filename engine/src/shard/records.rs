@@ -160,13 +160,10 @@ impl Shard {
     }
 
     pub(crate) fn change_order(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
-        let old_digest = self.order_digest(self.orders.at(slot));
-        let old_sync_request = self.orders.at(slot).pending_sync_request();
-        self.stats.remove_order(self.orders.at(slot), &self.products);
         let old_part = self.part_in_report(slot);
         let was_held_back = self.has(Feature::Clearances) && !self.orders.at(slot).is_free_to_ship();
         let now = self.now;
-        self.orders.change(slot, |order| {
+        self.edit_order_record(slot, |order| {
             change(order);
             if was_held_back
                 && order.is_free_to_ship()
@@ -176,6 +173,15 @@ impl Shard {
             }
         });
         self.count_order_change(slot, &old_part);
+    }
+
+    /// Like [`Shard::change_order`], but updates only what a snapshot does not store. The loader builds an order in steps,
+    /// and the stored totals already include the whole order.
+    pub(crate) fn edit_order_record(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
+        let old_digest = self.order_digest(self.orders.at(slot));
+        let old_sync_request = self.orders.at(slot).pending_sync_request();
+        self.stats.remove_order(self.orders.at(slot), &self.products);
+        self.orders.change(slot, change);
         self.note_order_change(slot);
         self.stats.add_order(self.orders.at(slot), &self.products);
         let new_digest = self.order_digest(self.orders.at(slot));

@@ -216,7 +216,7 @@ impl SnapshotLoader {
     pub(super) fn restore_provider_payment(&mut self, row: ProviderPaymentRow) -> Result<(), Error> {
         check_in_range(row.order, self.shard.orders.len())?;
         check_absent(self.shard.orders.at(row.order).provider_payment.as_ref())?;
-        self.shard.change_order(row.order, |order| order.provider_payment = Some(Box::new(row.payment)));
+        self.shard.edit_order_record(row.order, |order| order.provider_payment = Some(Box::new(row.payment)));
         Ok(())
     }
 
