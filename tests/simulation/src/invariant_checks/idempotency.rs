@@ -97,7 +97,11 @@ fn check_against_granted(record: &OpRecord, granted: &OpRecord) -> Option<String
     // initialized and its state machine version is new enough for the request.
     let refusal =
         record.refusal().filter(|refusal| !matches!(refusal, Refusal::KeyReused | Refusal::NotReady))?;
-    (is_same_body && record.arrived_at > granted.arrived_at).then(|| {
+    // A request that reached no node was granted through a copy, which has its own record. That copy can be later than
+    // the refusal of another operation with the same key.
+    let is_comparable =
+        granted.arrived_at.is_some() || record.intended_write_id() == granted.intended_write_id();
+    (is_same_body && is_comparable && record.arrived_at > granted.arrived_at).then(|| {
         format!(
             "was granted for the request that arrived at {:?}, although the later one at {:?} was refused: \
              {refusal:?}",
