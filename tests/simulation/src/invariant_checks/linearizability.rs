@@ -142,7 +142,12 @@ fn linearization_index(
             return Ok(None);
         }
         Observation::Order(versions, observed) => {
-            versions.first_matching_index(from, to, |order| order == observed)
+            let Some(index) = versions.first_matching_index(from, to, |order| order == observed) else {
+                return Err(format!(
+                    "a read returned {observed:?}, of an order with the versions {versions:?}"
+                ));
+            };
+            Some(index)
         }
         Observation::Refund(versions, observed) => {
             versions.first_matching_index(from, to, |refund| refund == observed)
