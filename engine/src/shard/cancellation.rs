@@ -373,17 +373,15 @@ impl ApplyContext<'_> {
         let mut ids =
             (0..).map(|offset| RefundId::new(self.shard.id, self.now().0, seed.wrapping_add(offset)));
         let id = ids.find(|&id| self.shard.refunds.find(id).is_none()).unwrap_or_default();
-        // After a refusal the order is listed, as after a failure at the provider.
-        _ = refund::run(
-            self,
-            &Refund {
-                id,
-                order,
-                amount: None,
-                restock: false,
-                lines: Default::default(),
-                extension: Default::default(),
-            },
-        );
+        let command = Refund {
+            id,
+            order,
+            amount: None,
+            restock: false,
+            lines: Default::default(),
+            extension: Default::default(),
+        };
+        // After a refusal the order is listed, as after a failure at the provider. A new refund ends `refund_failed`.
+        _ = self.announcing_marks(slot, |ctx| refund::run(ctx, &command));
     }
 }
