@@ -70,7 +70,7 @@ impl ShardListIndex {
         &self.state
     }
 
-    /// Builds an index before its first use. Except for a search's, this takes up to a microsecond and 50 to 90 bytes
+    /// Builds an index before its first use. Except for a search's, this takes up to a microsecond and about 50 to 90 bytes
     /// per reservation or order.
     pub fn build(&self, kind: ListKind) {
         match kind {
