@@ -175,8 +175,8 @@ impl Shard {
         self.count_order_change(slot, &old_part);
     }
 
-    /// Like [`Shard::change_order`], but updates only what a snapshot does not store. The loader builds an order in steps,
-    /// and the stored totals already include the whole order.
+    /// Like [`Shard::change_order`], without counting the change in reports or granting a clearance. The snapshot loader
+    /// needs that, because it builds an order in steps, and the stored totals already include the whole order.
     pub(crate) fn edit_order_record(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
         let old_digest = self.order_digest(self.orders.at(slot));
         let old_sync_request = self.orders.at(slot).pending_sync_request();
