@@ -28,14 +28,20 @@ test("a buyer pays once for two articles, and one line is returned", async ({ pa
     await expect(page.locator(".basket li")).toHaveText([/^1 × <img.*€9.00/, /^2 × Tee, M.*€40.00/]);
     await inspect(page, "basket");
 
-    const rival = await cluster.call(
-        "POST",
-        "/v1/products/drop.cap/reservations",
-        { quantity: 1 },
-        { buyer: "rival" },
+    // The page removes its button once it learns that a line is sold out, so the rival strikes after the click.
+    let rival = { id: "" };
+    await page.route(
+        "**/v1/groups/drop/reservations",
+        async (route) => {
+            const path = "/v1/products/drop.cap/reservations";
+            rival = await cluster.call("POST", path, { quantity: 1 }, { buyer: "rival" });
+            await route.continue();
+        },
+        { times: 1 },
     );
     await button(page, "Check out").click();
     await expect(page.getByRole("alert")).toHaveText(`${MARKUP}: The last one has just been taken.`);
+    await expect(page.getByText("To check out, remove what is no longer available.")).toBeVisible();
     await cluster.call("DELETE", `/v1/reservations/${rival.id}`);
     await button(page, "Check out").click();
     await giveUp(page, "Cancel the order");
