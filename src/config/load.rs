@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::deserializers::networks;
 use super::error::Error;
 use super::untyped_settings::RawSettings;
 use super::validated_config::{ClusterSection, Config, StorageConfig, Topology};
@@ -95,6 +96,7 @@ impl Topology {
             cluster_name: cluster.name,
             nodes: nodes::read_nodes(&settings)?,
             tls: tls::read_section(&settings)?,
+            has_proxies: !settings.parse_value("limits.trusted_proxies", networks)?.is_empty(),
         })
     }
 }

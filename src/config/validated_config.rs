@@ -70,6 +70,8 @@ pub struct Topology {
     /// Sorted by id.
     pub nodes: Vec<NodeSection>,
     pub tls: Option<TlsConfig>,
+    /// Whether `limits.trusted_proxies` lists any.
+    pub has_proxies: bool,
 }
 
 /// Settings that must be identical on all nodes.

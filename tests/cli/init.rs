@@ -84,19 +84,20 @@ fn each_node_of_the_guides_cluster_gets_a_private_directory_that_is_enough_to_st
 }
 
 #[test]
-fn a_later_run_adds_a_node_and_overwrites_nothing() {
+fn a_later_run_adds_a_node_and_a_proxy_and_overwrites_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let nodes = "--nodes fd00::1,fd00::2,fd00::3";
     init_cluster(dir, nodes).assert_success();
+    assert!(!dir.join("proxy").exists(), "the nodes would take all of its buyers for one");
     assert_usage_error(&init_cluster(dir, nodes), &["already exists", "--machines"]);
 
     let kept = ["tokens.env", "tls/ca.key", "tls/node-1.key", "node-1/tokens.env", "node-1/cluster.toml"];
     fs::write(dir.join("node-1/tokens.env"), "EDITED=1").expect("it is writable");
     let before = kept.map(|name| read(dir, name));
     let config = read(dir, "cluster.toml").replace("id = 3", "id = 4").replace("fd00::3", "fd00::4");
+    let config = config.replace("trusted_proxies = []", r#"trusted_proxies = ["fd00::10"]"#);
     fs::write(dir.join("cluster.toml"), &config).expect("it is writable");
-    fs::remove_dir_all(dir.join("proxy")).expect("it exists");
 
     let output = init_cluster(dir, "--machines");
     output.assert_success();

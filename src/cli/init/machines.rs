@@ -80,13 +80,16 @@ pub(super) fn write_dirs(dir: &Path) -> Result<(), Error> {
     }
 
     let ca = read(&tls.paths(0).ca)?;
-    write_dir(
-        &dir.join(PROXY_DIR),
-        vec![
-            ("flashsale.conf".into(), 0o644, render_nginx_file(&topology.nodes)),
-            ("flashsale-ca.crt".into(), 0o644, ca.clone()),
-        ],
-    )?;
+    // Behind a proxy that the nodes do not trust, all buyers would share one rate limit.
+    if topology.has_proxies {
+        write_dir(
+            &dir.join(PROXY_DIR),
+            vec![
+                ("flashsale.conf".into(), 0o644, render_nginx_file(&topology.nodes)),
+                ("flashsale-ca.crt".into(), 0o644, ca.clone()),
+            ],
+        )?;
+    }
     write_dir(
         &dir.join(PROMETHEUS_DIR),
         vec![

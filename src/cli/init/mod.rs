@@ -207,14 +207,19 @@ fn print_steps_of_cluster(dir: &Path, answers: &Answers) {
             "  {name:<12}{address}; mount its volume, and run as root: {name}/install"
         ));
     }
+    if !answers.proxies.is_empty() {
+        output::print_line(format_args!("  {PROXY_DIR:<12}nginx"));
+    }
     output::print_line(format_args!(
-        "  {PROXY_DIR:<12}nginx\n  {PROMETHEUS_DIR:<12}Prometheus\n\n\
-         console  {}/console  (sign in with FLASHSALE_ADMIN_TOKEN)",
+        "  {PROMETHEUS_DIR:<12}Prometheus\n\nconsole  {}/console  (sign in with FLASHSALE_ADMIN_TOKEN)",
         admin_urls(answers)[0]
     ));
 
     if answers.proxies.is_empty() {
-        output::print_note("warning: without --proxy, all buyers behind a proxy share one rate limit");
+        output::print_note(format_args!(
+            "note: without --proxy, buyers connect to the nodes; to add a proxy, set `limits.trusted_proxies` in \
+             {CONFIG_FILE}, delete its copies, and run `flashsale init --machines`"
+        ));
     }
     if answers.backup.is_empty() {
         output::print_note("warning: without --backup, nothing is backed up; see docs/operate/backup.md");
