@@ -9,14 +9,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{Command, Refusal, ShardId, ShardResponse, SubmitError};
+use engine::{Command, DurationMillis, Refusal, ShardId, ShardResponse, SubmitError};
 use node::replica::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
 use super::orders::with_buyer_erased;
+use super::reference_shard::ReferenceShard;
 use super::write_id::{WriteId, reservation_request_of_op};
 use crate::machine::ClientResult;
+
+/// The 24 hours of I7.
+const KEY_RETENTION: DurationMillis = DurationMillis(24 * 3_600_000);
 
 /// Returns the violations of each idempotency key, and of the requests reported as not executed.
 pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Vec<String> {
@@ -28,8 +32,8 @@ pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Ve
         }
     }
     let check_key = |((shard, scoped_key), records): (&(ShardId, String), &Vec<&OpRecord>)| {
-        let key_violations = violations_for_key(records, &checker.reference_shard(*shard).write_indexes);
-        key_violations
+        let reference = checker.reference_shard(*shard);
+        violations_for_key(&until_key_expired(records, reference), &reference.write_indexes)
             .into_iter()
             .map(|violation| format!("idempotency (I7): key {scoped_key} {violation}"))
             .collect::<Vec<_>>()
@@ -37,6 +41,20 @@ pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Ve
     let is_applied =
         |shard, write: &WriteId| checker.reference_shard(shard).write_indexes.contains_key(write);
     by_scope.iter().flat_map(check_key).chain(wrongly_applied_writes(records, is_applied)).collect()
+}
+
+/// Leaves out the requests that ended after the key's retention. A run can have such requests, because log time leaps
+/// when it catches up with the wall clocks after an outage (ADR 8).
+fn until_key_expired<'a>(records: &[&'a OpRecord], reference: &ReferenceShard) -> Vec<&'a OpRecord> {
+    let writes =
+        records.iter().filter_map(|record| reference.write_indexes.get(&record.intended_write_id()?));
+    let stored_at = writes.min().and_then(|&index| reference.log_time_at(index));
+    let is_retained = |record: &&OpRecord| {
+        let ended_at = record.completed_at.unwrap_or(record.invoked_at);
+        let now = reference.log_time_at(reference.last_index_at(ended_at));
+        stored_at.zip(now).is_none_or(|(stored_at, now)| now < stored_at.after(KEY_RETENTION))
+    };
+    records.iter().copied().filter(is_retained).collect()
 }
 
 fn violations_for_key(records: &[&OpRecord], applied_write_indexes: &BTreeMap<WriteId, u64>) -> Vec<String> {

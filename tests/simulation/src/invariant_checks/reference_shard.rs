@@ -7,7 +7,7 @@ use engine::command::Reserve;
 use engine::view::{ProductView, ReservationStatus};
 use engine::{
     ApplyOutcome, Batch, BuyerId, Event, EventPayload, OrderId, ProductId, ProductStatus, ReservationId,
-    Shard, ShardId, Stock,
+    Shard, ShardId, Stock, UnixMillis,
 };
 use raft::types::{LeaderId, LogId};
 
@@ -155,6 +155,11 @@ impl ReferenceShard {
     pub(crate) fn last_index_at(&self, time: u64) -> u64 {
         let mut visible = self.entries.iter().rev().skip_while(|(_, entry)| entry.applied_at_ms > time);
         visible.next().map_or(0, |(index, _)| *index)
+    }
+
+    /// Returns the log time of the last batch up to `index`.
+    pub(super) fn log_time_at(&self, index: u64) -> Option<UnixMillis> {
+        self.entries.range(..=index).rev().find_map(|(_, entry)| Some(entry.batch.as_ref()?.now))
     }
 
     /// Returns the first index in `from..=to` at which the state machine refused the request for
