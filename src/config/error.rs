@@ -47,6 +47,8 @@ pub enum Error {
 fn unknown_key_message(key: &str, nearest_key: &str) -> String {
     match key == nearest_key {
         true => format!("`{key}` is a section; specify one of its settings"),
-        false => format!("`{key}` is not a setting; the nearest is `{nearest_key}`"),
+        false => format!(
+            "`{key}` is not a setting (the nearest is `{nearest_key}`); remove it, or correct its name"
+        ),
     }
 }
