@@ -18,4 +18,4 @@ configMapGenerator:
 images:
   - name: flashsale
     newName: flashsale
-    newTag: 0.8.0-dev
+    newTag: 0.8.0

@@ -65,7 +65,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: node
-          image: "flashsale:0.8.0-dev"
+          image: "flashsale:0.8.0"
           imagePullPolicy: IfNotPresent
           command: ["sh", "-ec"]
           args:
