@@ -1,4 +1,4 @@
-//! Tests a rolling upgrade from a released binary to the current build. During the upgrade, buyers make
+//! Tests a rolling upgrade of three nodes and a gateway from a released binary to the current build. Meanwhile, buyers make
 //! purchases, visitors pass a gate, a webhook receives events, and a client polls for events.
 
 mod older_release;
@@ -24,6 +24,7 @@ use super::sample_sale::{
 use crate::chaos::fair_access::gate::start_moving_line;
 
 const SHARD_IDS: [u16; 3] = [0, 1, 2];
+const GATEWAY: u64 = 4;
 
 #[derive(Clone, Copy, Debug)]
 enum Build {
@@ -41,10 +42,12 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     let mut cluster = release.prepare_cluster(ClusterSettings {
         webhook_url,
         extra_log_filter,
+        gateway_count: 1,
         ..ClusterSettings::with_payment_provider()
     });
     let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     NODE_IDS.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
+    select_build(&mut cluster, GATEWAY, Build::Released);
     cluster.start_all().await;
     let api = cluster.api.clone();
     let mut start_cursor = sample_sale::await_subscription(&cluster, &receiver).await;
@@ -60,19 +63,22 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     let line = start_moving_line(&cluster).await;
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
-    verify_mixed_versions(release, &cluster, "one-upgraded", &credentials, &mut writes).await;
+    verify_mixed_versions(release, &cluster, "one-upgraded", [1, 3], &credentials, &mut writes).await;
     writes.extend(verify_keys_replay_on_both_builds(release, &api).await);
     restart_with_build(&mut cluster, 2, Build::Current).await;
+    restart_with_build(&mut cluster, GATEWAY, Build::Current).await;
     install_snapshots_on_released_node(&mut cluster).await;
-    verify_mixed_versions(release, &cluster, "two-upgraded", &credentials, &mut writes).await;
+    verify_mixed_versions(release, &cluster, "two-upgraded", [GATEWAY, 3], &credentials, &mut writes).await;
     // The released build must read the snapshots and the log that the current build wrote, and the journal that it has
     // cut after a crash.
     cluster.kill(&[2]);
     cluster.start_and_wait(&[2]).await;
     restart_with_build(&mut cluster, 2, Build::Released).await;
-    verify_mixed_versions(release, &cluster, "rolled-back", &credentials, &mut writes).await;
+    restart_with_build(&mut cluster, GATEWAY, Build::Released).await;
+    verify_mixed_versions(release, &cluster, "rolled-back", [1, GATEWAY], &credentials, &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
     restart_with_build(&mut cluster, 3, Build::Current).await;
+    restart_with_build(&mut cluster, GATEWAY, Build::Current).await;
     wait_for_state_machine_upgrade(&cluster).await;
     credentials.verify(&cluster).await;
     verify_idempotent_replays(&api, &writes).await;
@@ -159,19 +165,21 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     }
 }
 
-/// Checks a cluster in which node 1 runs the current build and node 3 the released one.
+/// Checks a cluster with both builds, by a sale through a node of each.
 async fn verify_mixed_versions(
     release: Release,
     cluster: &Cluster,
     phase_name: &str,
+    [current_node, released_node]: [u64; 2],
     credentials: &Credentials,
     writes: &mut Vec<RecordedCall>,
 ) {
     let api = &cluster.api;
     credentials.verify(cluster).await;
 
-    writes.extend(sample_sale::run(release, api, 1, &format!("{phase_name}-current")).await);
-    let released_node_writes = sample_sale::run(release, api, 3, &format!("{phase_name}-released")).await;
+    writes.extend(sample_sale::run(release, api, current_node, &format!("{phase_name}-current")).await);
+    let released_node_writes =
+        sample_sale::run(release, api, released_node, &format!("{phase_name}-released")).await;
     verify_idempotent_replays(api, &released_node_writes).await;
     writes.extend(released_node_writes);
     for node in [1, 3] {
