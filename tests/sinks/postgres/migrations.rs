@@ -147,9 +147,10 @@ async fn adding_do_not_ship_backfills_only_shards_that_can_have_a_reason() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn rollback_of_the_guide_leaves_a_schema_that_migrates_again() {
-    let guide = fs::read_to_string("docs/operate/upgrade.md").expect("a file");
-    let script = guide.split("```sql").nth(1).and_then(|rest| rest.split("```").next()).expect("a script");
+async fn rollback_of_the_changelog_leaves_a_schema_that_migrates_again() {
+    let changelog = fs::read_to_string("CHANGELOG.md").expect("a file");
+    let (_, rest) = changelog.split_once("```sql").expect("a script");
+    let (script, _) = rest.split_once("```").expect("the script's end");
     let mut shop = Shop::start().await;
     shop.reset_to(migrations().len()).await;
     shop.sql(script).await;
