@@ -53,6 +53,8 @@ pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &Api
             mode: AccessModeKind::Draw.into(),
             closes_at: Some(join_deadline),
             draw_delay_seconds: Some(DRAW_DELAY_SECONDS),
+            // By default, a winner who walks away would keep the unit for twelve hours.
+            offer_seconds: Some(plan.hold_duration().as_secs()),
             ..AccessModeBody::default()
         },
     };
