@@ -33,13 +33,6 @@ pub(crate) struct RequestedRefund {
     pub(crate) restock: bool,
 }
 
-impl BuyerSession {
-    /// Returns whether a refund with restocking was requested.
-    pub(crate) fn has_restocking_refund(&self) -> bool {
-        self.refund.as_ref().is_some_and(|refund| refund.restock)
-    }
-}
-
 /// Observations of an abandoned payment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AbandonedPayment {

@@ -211,8 +211,8 @@ async fn wait_until_settled(
     final_state
 }
 
-/// Checks every node's payment alarm metric. It must count one alarm per failed capture, one per refund that
-/// failed after its units went back on sale, and no others.
+/// Checks every node's payment alarm metric. It must count one alarm per failed capture, one per failed refund
+/// of a captured payment, and no others.
 async fn check_alarms(cluster: &Cluster, final_state: &FinalPaymentState) {
     let mut violations = Vec::new();
     for node in NODE_IDS {
@@ -220,7 +220,7 @@ async fn check_alarms(cluster: &Cluster, final_state: &FinalPaymentState) {
             ("unsettled", 0),
             ("compensating", 0),
             ("capture_failed", final_state.failed_capture_count as u64),
-            ("refund_returned", final_state.refunds_failed_after_restock as u64),
+            ("refund_returned", final_state.failed_refund_count as u64),
         ];
         for (kind, expected) in expected {
             let label = format!("kind=\"{kind}\"");

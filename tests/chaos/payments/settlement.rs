@@ -32,6 +32,8 @@ pub(crate) struct FinalPaymentState {
     pub(crate) payment_attempt_count: u64,
     /// Number of orders cancelled because the capture failed.
     pub(crate) failed_capture_count: usize,
+    /// Number of failed refunds of captured payments.
+    pub(crate) failed_refund_count: usize,
     /// Number of orders whose units were restocked by a refund that later failed.
     pub(crate) refunds_failed_after_restock: usize,
     /// Number of orders whose payment was authorized after the reservation's expiry time.
@@ -109,27 +111,8 @@ impl SettlementReader<'_> {
                 latest_intent_time_by_reservation.entry(intent.reservation_id).or_insert(intent.created_at);
             *latest = intent.created_at.max(*latest);
         }
-        let failed_refund_reservations = self.reservations_with_failed_refund().await;
-        let mut state = FinalPaymentState {
-            refunds_failed_after_restock: failed_refund_reservations.len(),
-            ..FinalPaymentState::default()
-        };
-        let has_failed_refund_alarm = |session: &&BuyerSession| {
-            session.checkout_record.reservation().is_some_and(|id| failed_refund_reservations.contains(id))
-        };
-        let (restocking_count, alarm_count) = (
-            sessions
-                .iter()
-                .filter(has_failed_refund_alarm)
-                .filter(|session| session.has_restocking_refund())
-                .count(),
-            failed_refund_reservations.len(),
-        );
-        if restocking_count != alarm_count {
-            state.violations.push(format!(
-                "charges and orders (I5): {alarm_count} refund_returned alarms, but only {restocking_count} are for restocking refunds"
-            ));
-        }
+        let mut state = FinalPaymentState::default();
+        let mut failed_refund_reservations = HashSet::new();
         for session in sessions {
             let mut record = session.checkout_record.clone();
             if let Some(reservation) = session.checkout_record.reservation() {
@@ -139,10 +122,23 @@ impl SettlementReader<'_> {
                 let order = record.order().and_then(|order| orders.get(order)).copied();
                 state.failed_capture_count +=
                     usize::from(order.is_some_and(|order| order.status == "cancelled"));
-                match self
-                    .final_hold_state(session, order, &reservation_json, &failed_refund_reservations)
-                    .await
-                {
+
+                let mut is_restocked = false;
+                if let Some(refund) = &session.refund {
+                    let refund_json = self.get_json(format!("/v1/refunds/{}", refund.id), None).await;
+                    is_restocked = refund.restock && refund_json["status"] == "succeeded";
+                    // If the capture failed too, the buyer is owed nothing.
+                    let is_captured = order.is_some_and(|order| order.status != "cancelled");
+                    if refund_json["status"] == "failed" && is_captured {
+                        failed_refund_reservations.insert(reservation.to_owned());
+                        // The units stay on sale if the refund had succeeded at first.
+                        is_restocked =
+                            refund.restock && order.is_some_and(|order| order.returned_quantity > 0);
+                        state.refunds_failed_after_restock += usize::from(is_restocked);
+                    }
+                }
+
+                match final_hold_state(session, order, &reservation_json, is_restocked) {
                     Some(hold_state) => record.hold_state = hold_state,
                     None => state
                         .violations
@@ -157,6 +153,14 @@ impl SettlementReader<'_> {
             }
             state.reservation_requests.push(record);
         }
+
+        let alarms = self.reservations_with_refund_alarm().await;
+        if alarms != failed_refund_reservations {
+            state.violations.push(format!(
+                "charges and orders (I5): the refunds of {failed_refund_reservations:?} failed, but the alarms are for {alarms:?}"
+            ));
+        }
+        state.failed_refund_count = failed_refund_reservations.len();
         state
     }
 
@@ -169,50 +173,36 @@ impl SettlementReader<'_> {
         self.api.call(NODE_IDS[0], &request).await.body
     }
 
-    /// Returns the reservation's final state, or `None` if that state contradicts what the buyer observed.
-    async fn final_hold_state(
-        &self,
-        session: &BuyerSession,
-        order: Option<&Order>,
-        reservation_json: &Value,
-        failed_refund_reservations: &HashSet<String>,
-    ) -> Option<HoldState> {
-        let is_past_expiry = timestamp_field(reservation_json, "expires_at")
-            .is_some_and(|expires_at| SystemTime::now() > expires_at);
-        match (&session.checkout_record.hold_state, reservation_json["status"].as_str()?) {
-            (HoldState::Paid { order: id }, "paid") => {
-                let has_failed_refund = failed_refund_reservations.contains(&order?.reservation_id);
-                let is_reversed =
-                    order?.status == "cancelled" || has_failed_refund || self.is_restocked(session).await;
-                let order = id.clone();
-                Some(if is_reversed { HoldState::Reversed { order } } else { HoldState::Paid { order } })
-            }
-            (HoldState::Paying, _) if reservation_json["payment"]["error"]["code"] != "payment_timed_out" => {
-                None
-            }
-            (HoldState::Held | HoldState::Paying, "held") if !is_past_expiry => Some(HoldState::Held),
-            (HoldState::Held | HoldState::Paying | HoldState::Expired, "expired") if is_past_expiry => {
-                Some(HoldState::Expired)
-            }
-            _ => None,
-        }
-    }
-
-    /// Returns the ids of reservations whose units were restocked by a refund that later failed.
-    async fn reservations_with_failed_refund(&self) -> HashSet<String> {
+    /// Returns the ids of reservations with the alarm `refund_returned`.
+    async fn reservations_with_refund_alarm(&self) -> HashSet<String> {
         let audit = self.api.fetch_audit(NODE_IDS[0]).await.expect("node responds");
         let alarms = audit["payments"]["open_alarms"].as_array().cloned().unwrap_or_default();
-        // A node raises the `refund_returned` alarm when a refund fails after it has restocked units.
         let failed_refund_alarms = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
         failed_refund_alarms.filter_map(|alarm| Some(alarm["reservation_id"].as_str()?.to_owned())).collect()
     }
+}
 
-    /// Returns whether a successful refund restocked the session's units.
-    async fn is_restocked(&self, session: &BuyerSession) -> bool {
-        let Some(requested_refund) = session.refund.as_ref().filter(|requested| requested.restock) else {
-            return false;
-        };
-        self.get_json(format!("/v1/refunds/{}", requested_refund.id), None).await["status"] == "succeeded"
+/// Returns the reservation's final state, or `None` if that state contradicts what the buyer observed.
+fn final_hold_state(
+    session: &BuyerSession,
+    order: Option<&Order>,
+    reservation_json: &Value,
+    is_restocked: bool,
+) -> Option<HoldState> {
+    let is_past_expiry = timestamp_field(reservation_json, "expires_at")
+        .is_some_and(|expires_at| SystemTime::now() > expires_at);
+    match (&session.checkout_record.hold_state, reservation_json["status"].as_str()?) {
+        (HoldState::Paid { order: id }, "paid") => {
+            let is_reversed = order?.status == "cancelled" || is_restocked;
+            let order = id.clone();
+            Some(if is_reversed { HoldState::Reversed { order } } else { HoldState::Paid { order } })
+        }
+        (HoldState::Paying, _) if reservation_json["payment"]["error"]["code"] != "payment_timed_out" => None,
+        (HoldState::Held | HoldState::Paying, "held") if !is_past_expiry => Some(HoldState::Held),
+        (HoldState::Held | HoldState::Paying | HoldState::Expired, "expired") if is_past_expiry => {
+            Some(HoldState::Expired)
+        }
+        _ => None,
     }
 }
 
