@@ -356,7 +356,13 @@ impl Simulation {
             && slot.machine.process().is_some_and(SimProcess::shut_down)
         {
             self.timeline.log(format_args!("node {node} was evicted: {reason}"));
-            let layout = self.layout.borrow();
+            let mut layout = self.layout.borrow_mut();
+            // The leader may act on an application just after the old disk has returned, and the operator has seen the
+            // node healed.
+            if loss.is_some() {
+                layout.rejoining_nodes.insert(node);
+            }
+
             let is_expected = if loss.is_some() { &layout.rejoined_nodes } else { &layout.leaving_nodes };
             if !is_expected.contains(&node) {
                 report(format!("membership (I19): node {node} was evicted without a request: {reason}"));
