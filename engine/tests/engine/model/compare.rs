@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::saga::PaymentTaskStep;
-use engine::view::{OrderView, ProductView, RefundView, ReservationView};
+use engine::view::{OrderView, OrderViewExtension, ProductView, RefundStatus, RefundView, ReservationView};
 use engine::{
     ApplyOutcome, CommandSuccess, Event, EventPayload, OrderId, ProductId, Query, RefundId, Refusal,
     ReservationId, Shard, ShardResponse,
@@ -20,6 +20,7 @@ const LISTED_RESERVATIONS_MAX: usize = 20;
 #[derive(Default)]
 pub(crate) struct PreviousViews {
     is_state_machine_v2: bool,
+    is_state_machine_v7: bool,
     products: BTreeMap<ProductId, ProductView>,
     reservations: BTreeMap<ReservationId, ReservationView>,
     orders: BTreeMap<OrderId, OrderView>,
@@ -40,6 +41,7 @@ impl PreviousViews {
         self.compare_orders(model, shard, events)?;
         self.compare_refunds(model, shard, events)?;
         self.is_state_machine_v2 = model.is_state_machine_v2;
+        self.is_state_machine_v7 = model.is_state_machine_v7;
         compare_funnels(model, shard)?;
         compare_payment_state_and_cas_value(model, shard)
     }
@@ -99,11 +101,19 @@ impl PreviousViews {
             let view = model.order_view(id);
             let response = shard.query(&Query::Order(id, Some(view.buyer.clone())));
             check_eq("order", &Ok(ShardResponse::Order(Box::new(view.clone()))), &response)?;
-            // Ignore three changes that produce no order event:
+            // Ignore four changes that produce no order event:
             // - The product's SKU changed, and the order shows it because the order has no SKU of its own.
             // - The captured amount was corrected.
             // - `returned_units` appeared, because state machine version 2 was activated.
+            // - Version 7 was activated, and has marked an order whose pending refunds were all made at the provider.
+            let mut pending =
+                model.refunds.values().filter(|it| it.order == id && it.status == RefundStatus::Pending);
+            let are_marks_announced = self.is_state_machine_v7 || pending.any(|it| !it.is_made_at_provider);
             let before = self.orders.get(&id).map(|before| OrderView {
+                extension: OrderViewExtension {
+                    marks: if are_marks_announced { before.extension.marks } else { view.extension.marks },
+                    ..before.extension.clone()
+                },
                 sku: view.sku.clone(),
                 uncaptured_amount: view.uncaptured_amount,
                 returned_units: if self.is_state_machine_v2 {
