@@ -10,6 +10,8 @@ import { type Gate, PROXIES } from "./proxies";
 import { digest, type Relay, Servers } from "./servers";
 import { type Options, Visitor } from "./visitor";
 
+/** By default, the last pass on a silent site lasts a minute longer than its idle time. */
+const NO_GRACE = "--silence-grace-seconds=off";
 const GUIDE = new URL("../../../docs/integrate/gate.md", import.meta.url);
 const FORM: Options = { method: "POST", body: "size=42" };
 
@@ -324,7 +326,7 @@ test("visitors who arrive together well below the rate do not wait", async () =>
 test("a buyer returns to their order after the last unit has sold", async () => {
     const product = ["last.shoe", "--name=Shoe", "--price=100", "--currency=eur", "--payment=external"];
     servers.flashsale("product", "put", ...product, "--stock=1");
-    const gate = resetDrop("--max-active=5", "--idle-seconds=10", "--group=last");
+    const gate = resetDrop("--max-active=5", "--idle-seconds=10", "--group=last", NO_GRACE);
     await expect.poll(() => statusOf(gate).slots).toBe(2);
     const buyer = new Visitor(gate);
     await buyer.enter("/");
@@ -362,7 +364,7 @@ test("a WebSocket needs a pass", async ({ page }) => {
 });
 
 test("an idle page reconnects its WebSocket to a site that has room", async ({ page }) => {
-    const gate = resetDrop("--max-active=1", "--idle-seconds=10");
+    const gate = resetDrop("--max-active=1", "--idle-seconds=10", NO_GRACE);
     await page.goto(gate.origins[0]!);
     expect(statusOf(gate).active).toBe(1);
 
@@ -411,7 +413,7 @@ test("with a cookie domain, one turn covers scripts, images and forms on a full 
 
 test("visitors keep their pass and their place while the proxy is down", async ({ page }) => {
     const { patient } = gates;
-    const strict = resetDrop("--max-active=1", "--idle-seconds=20", "--link-origins=false");
+    const strict = resetDrop("--max-active=1", "--idle-seconds=20", "--link-origins=false", NO_GRACE);
     setGate(patient, "--max-active=1", "--idle-seconds=20", "--silence-grace-seconds=1m");
     const holder = new Visitor(patient);
     await holder.enter("/");
